@@ -1,8 +1,10 @@
 #!/bin/sh
-# Installs Debian packages: install-deps.sh [--print] [SET | PACKAGE]...
-# A SET is what one kind of work needs: build (the default), test, bench, fuzz or lint. Asks nothing,
-# and does nothing when all are there. --print only lists what is missing. ROCKSDB=0 in the
-# environment does without RocksDB.
+# Installs missing Debian packages without prompting.
+# Usage: install-deps.sh [--print] [SET | PACKAGE]...
+#
+# A SET names the packages for one task: build (the default), test, bench, fuzz or lint.
+# --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
+# RocksDB.
 set -eu
 
 build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
@@ -15,23 +17,23 @@ if [ "${1:-}" = --print ]; then
     print=true
     shift
 fi
-want=""
-for word in "${@:-build}"; do
-    case $word in
-    build) more=$build ;;
-    test) more="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
+required=""
+for argument in "${@:-build}"; do
+    case $argument in
+    build) packages=$build ;;
+    test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
 python3-etcd3gw" ;;
-    bench) more="$build python3 wrk nghttp2-client" ;;
-    fuzz) more="$build clang libclang-rt-14-dev libcriterion-dev" ;;
-    lint) more="$build clang-format clang-tidy cppcheck" ;;
-    *) more=$word ;;
+    bench) packages="$build python3 wrk nghttp2-client" ;;
+    fuzz) packages="$build clang libclang-rt-14-dev libcriterion-dev" ;;
+    lint) packages="$build clang-format clang-tidy cppcheck" ;;
+    *) packages=$argument ;;
     esac
-    want="$want $more"
+    required="$required $packages"
 done
 
 missing=""
-for package in $want; do
-    # "install ok installed" and nothing less: a removed package keeps its configuration.
+for package in $required; do
+    # Compares the full status, because dpkg also lists removed packages that left configuration files.
     status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
     [ "$status" = "install ok installed" ] || missing="$missing $package"
 done
@@ -42,16 +44,16 @@ if $print; then
 fi
 [ -n "$missing" ] || exit 0
 
-echo "installing, in a minute or so:$missing" >&2
-run=""
+echo "installing missing packages:$missing" >&2
+sudo=""
 if [ "$(id -u)" -ne 0 ]; then
     command -v sudo >/dev/null || {
-        echo "install-deps: not root and no sudo; install by hand:$missing" >&2
+        echo "install-deps: not running as root, and sudo is not available; install these packages manually:$missing" >&2
         exit 1
     }
-    run="sudo"
+    sudo="sudo"
 fi
-# A package list that was never fetched is the usual reason for "unable to locate package".
-$run env DEBIAN_FRONTEND=noninteractive apt-get -qq update
+# Without up-to-date package lists, apt-get can fail with "unable to locate package".
+$sudo env DEBIAN_FRONTEND=noninteractive apt-get -qq update
 # shellcheck disable=SC2086 # the list is meant to be split
-$run env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $missing >/dev/null
+$sudo env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $missing >/dev/null

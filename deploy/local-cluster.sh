@@ -1,24 +1,22 @@
 #!/usr/bin/env bash
-# A cluster of three or five nodes on this machine, for trying things out.
+# Runs a cluster of three or five nodes on this machine, for development and evaluation.
 set -euo pipefail
 
 usage() {
     cat <<'EOF'
 usage: local-cluster.sh COMMAND [--nodes 3|5] [--data-dir DIR] [-- OPTION...]
 
-  start        start all nodes that do not run, and wait until they are ready
-  start N      the same with node N alone
-  kill N       kill -9 every process of node N
-  stop         stop all nodes in an orderly way
-  stop N       the same with node N alone
-  status       show the nodes
+  start [N]    start all stopped nodes, or node N, and wait until they are ready
+  stop [N]     stop all nodes, or node N, gracefully
+  kill N       send SIGKILL to every process of node N
+  status       show the state of each node
 
-  --nodes      members of a new cluster (3); one that exists keeps its number
-  --data-dir   where their data, logs and sockets are kept (./data/cluster)
-  OPTION...    for every node that is started; see `metastore --help`
+  --nodes      size of a new cluster (default: 3)
+  --data-dir   directory for data, logs and sockets (default: ./data/cluster)
+  OPTION...    passed to each node that is started; see `metastore --help`
 
-Node N serves http://127.0.0.1:912N and talks to its peers at port N2379. The
-program is taken from $METASTORE, else from build/ next to this folder.
+Node N serves clients at http://127.0.0.1:912N and peers on port N2379.
+The server binary is $METASTORE, or build/metastore in this repository.
 EOF
 }
 
@@ -41,25 +39,26 @@ cluster_urls() {
     echo "$urls"
 }
 
-# The pid of a running node's supervisor, which keeps it in the data dir's lock file; else nothing.
-# The pid in the file of a dead node may belong to another process by now.
+# Prints the pid of a node's supervisor, or nothing if the node is not running. The pid comes from
+# the lock file in the data directory. It is verified, because another process may have reused it.
 node_pid() {
     local pid
     pid=$(cat "$dir/$1/lock" 2>/dev/null) || return 0
-    runs "$pid" || return 0
+    is_running "$pid" || return 0
     case " $(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") " in
         *metastore*" --id $1 "*) echo "$pid" ;;
     esac
 }
 
-# Whether a process runs; one that ended and was not waited for by its parent does not.
-runs() {
+# Succeeds if the process exists and is not a zombie.
+is_running() {
     case $(cut -d ')' -f 2 2>/dev/null <"/proc/$1/stat") in
         "" | " Z"* | " X"*) return 1 ;;
     esac
 }
 
-ask() { # node, then the command for it
+# Runs a metastorectl command on a node. Usage: ctl NODE COMMAND...
+ctl() {
     local node=$1
     shift
     "$metastorectl" -S "$dir/$node/admin.sock" "$@" 2>/dev/null
@@ -68,35 +67,35 @@ ask() { # node, then the command for it
 spawn() {
     local log=$dir/$1.log
     [ -z "$(node_pid "$1")" ] || return 0
-    # A session of its own: what is typed at this terminal is not meant for the nodes.
+    # The node gets its own session, so that it does not receive this terminal's signals.
     setsid -f "$metastore" --id "$1" --cluster "$(cluster_urls)" --port $((9120 + $1)) \
         --data-dir "$dir" "${options[@]}" >>"$log" 2>&1 </dev/null
 }
 
-# Waits until the node says that it can commit and is caught up. That it answers at its admin socket
-# shows that the port is its own: another node may answer there.
+# Waits until a node is ready. The admin socket is checked as well as /readyz, because an unrelated
+# server could be listening on the node's port.
 wait_ready() {
     local seen="" deadline=$((SECONDS + ready_seconds))
-    until ask "$1" status >/dev/null &&
+    until ctl "$1" status >/dev/null &&
         curl -fs -o /dev/null --noproxy '*' --max-time 2 "$(api_url "$1")/readyz"; do
         if [ -n "$(node_pid "$1")" ]; then
             seen=yes
         elif [ -n "$seen" ] || ((SECONDS > deadline - ready_seconds + 3)); then
             tail -n 5 "$dir/$1.log" >&2
-            fail "node $1 ended; see $dir/$1.log"
+            fail "node $1 exited; see $dir/$1.log"
         fi
         ((SECONDS < deadline)) || fail "node $1 is not ready after $ready_seconds s; see $dir/$1.log"
         sleep 0.1
     done
 }
 
-# Waits until none of the given processes is left.
-wait_gone() { # node, pids
+# Waits until the given processes have exited. Usage: wait_gone NODE PID...
+wait_gone() {
     local node=$1 pid deadline=$((SECONDS + stop_seconds))
     shift
     for pid in "$@"; do
-        while runs "$pid"; do
-            ((SECONDS < deadline)) || fail "node $node (pid $pid) does not end"
+        while is_running "$pid"; do
+            ((SECONDS < deadline)) || fail "node $node (pid $pid) did not exit within $stop_seconds s"
             sleep 0.05
         done
     done
@@ -131,7 +130,7 @@ kill_node() {
     local pid
     local -a workers
     pid=$(node_pid "$1")
-    [ -n "$pid" ] || fail "node $1 does not run"
+    [ -n "$pid" ] || fail "node $1 is not running"
     mapfile -t workers < <(pgrep -P "$pid")
     kill -KILL "$pid" "${workers[@]}" 2>/dev/null || true
     wait_gone "$1" "$pid" "${workers[@]}"
@@ -146,7 +145,7 @@ status() {
         state=stopped
         leader=-
         if [ -n "$pid" ]; then
-            read -r state leader < <(ask "$n" status | awk '
+            read -r state leader < <(ctl "$n" status | awk '
                 $1 == "state" { state = $2 } $1 == "leader" { leader = $2 }
                 END { print (state ? state : "starting"), (leader ? leader : "-") }') || true
         fi
@@ -191,34 +190,34 @@ fi
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 metastore=${METASTORE:-$here/../build/metastore}
 metastorectl=$(dirname "$metastore")/metastorectl
-[ -x "$metastore" ] || fail "$metastore is not there: run make first"
+[ -x "$metastore" ] || fail "$metastore does not exist; run make first"
 
-# How many nodes it has was decided when the cluster was made.
+# The size of an existing cluster was recorded when it was first started.
 nodes=$(cat "$dir/nodes" 2>/dev/null || echo "${wanted:-3}")
 case $nodes in
     3 | 5) ;;
     *) fail "a local cluster has 3 or 5 nodes, not \"$nodes\"" 2 ;;
 esac
 [ -z "$wanted" ] || [ "$wanted" = "$nodes" ] ||
-    fail "the cluster in $dir has $nodes nodes; choose another --data-dir for one of $wanted" 2
+    fail "the cluster in $dir has $nodes nodes; choose another --data-dir for a cluster of $wanted nodes" 2
 if [ -n "$node" ]; then
     if [[ ! $node =~ ^[1-9]$ ]] || ((node > nodes)); then
         fail "there is no node \"$node\"" 2
     fi
-    which=("$node")
+    selected=("$node")
 else
-    mapfile -t which < <(seq "$nodes")
+    mapfile -t selected < <(seq "$nodes")
 fi
 
 case $command in
     start)
         mkdir -p "$dir"
         echo "$nodes" >"$dir/nodes"
-        start "${which[@]}"
+        start "${selected[@]}"
         ;;
-    stop) stop "${which[@]}" ;;
+    stop) stop "${selected[@]}" ;;
     kill)
-        [ -n "$node" ] || fail "kill which node?" 2
+        [ -n "$node" ] || fail "the kill command requires a node number" 2
         kill_node "$node"
         ;;
     status) status ;;

@@ -1,7 +1,9 @@
 #!/bin/sh
-# Packs an installed tree as a Debian package: make-deb.sh ROOT VERSION OUTPUT.deb
-# debian/ has what the package adds to that tree. It depends on what the program is linked with and on
-# libcurl, and recommends RocksDB (ROCKSDB_LIBRARY in the environment, if any): those two are loaded.
+# Builds a Debian package from an installed tree. Usage: make-deb.sh ROOT VERSION OUTPUT.deb
+#
+# The packaging files are in deploy/debian/. The package depends on the libraries that the program
+# links. Two more are loaded at run time: libcurl is a dependency, and RocksDB is recommended if
+# ROCKSDB_LIBRARY is set in the environment.
 set -eu
 umask 022
 root=$(realpath "$1")
@@ -28,7 +30,7 @@ install -d "$root/DEBIAN"
 install -m 755 "$debian/postinst" "$debian/prerm" "$debian/postrm" "$root/DEBIAN"
 echo /etc/metastore/metastore.ini >"$root/DEBIAN/conffiles"
 
-# dpkg's tools want to be run beside a debian/, and write into it.
+# The dpkg tools read and write debian/ in the current directory, so they run in a temporary one.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 install -D -m 644 -t "$work/debian" "$debian/control" "$doc/changelog"

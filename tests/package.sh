@@ -1,22 +1,24 @@
 #!/usr/bin/env bash
-# The life of the Debian package: package.sh PACKAGE.deb
-# lintian has nothing to say; then it is installed, used, upgraded, removed and purged under a systemd
-# of its own, in an overlay of this system that is thrown away.
+# Tests the Debian package. Usage: package.sh PACKAGE.deb
+#
+# The package must pass lintian. It is then installed, used, upgraded, removed and purged in a
+# temporary overlay of this system that runs its own systemd.
 set -euo pipefail
 fail() {
     echo "package: FAIL: $*" >&2
     exit 1
 }
 
-live() {
+test_lifecycle() {
     main_pid() { systemctl show --value -p MainPID metastore; }
     has_key() { [ "$(metastorectl get /kept)" = yes ]; }
     trap 'journalctl --no-pager -n 20 -u metastore' EXIT
-    rm -f /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/* # containers start no services and keep no manuals
+    # Container images use these files to prevent service starts and to omit manual pages.
+    rm -f /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/*
 
     dpkg -i /package.deb
-    systemctl --quiet is-enabled metastore || fail "not enabled"
-    [ "$(stat -c %U "/proc/$(main_pid)")" = metastore ] || fail "does not run as its user"
+    systemctl --quiet is-enabled metastore || fail "the service is not enabled"
+    [ "$(stat -c %U "/proc/$(main_pid)")" = metastore ] || fail "the service does not run as user metastore"
     metastorectl put /kept yes
     metastorectl status
     ls /usr/share/man/man1/metastore{,ctl}.1.gz /usr/share/bash-completion/completions/metastore{,ctl}
@@ -24,28 +26,29 @@ live() {
     before=$(main_pid)
     echo "port = 9555" >>/etc/metastore/metastore.ini
     dpkg -i /package.deb
-    [ "$(main_pid)" != "$before" ] || fail "an upgrade does not restart it"
-    has_key || fail "not found at the port of its configuration"
+    [ "$(main_pid)" != "$before" ] || fail "the upgrade did not restart the service"
+    has_key || fail "the key is not readable on the configured port"
 
     before=$(main_pid)
     dpkg --remove metastore
-    [ ! -e "/proc/$before" ] || fail "runs on after its removal"
+    [ ! -e "/proc/$before" ] || fail "the service is still running after the package was removed"
     dpkg -i /package.deb
-    has_key || fail "a removal has cost the data"
+    has_key || fail "removing the package deleted the data"
 
     systemctl disable --now metastore
     dpkg -i /package.deb
-    [ "$(main_pid)" = 0 ] || fail "an upgrade starts what was disabled"
+    [ "$(main_pid)" = 0 ] || fail "the upgrade started a disabled service"
     systemctl enable --now metastore
 
     dpkg --purge metastore
-    left=$(find /etc /var/lib /run /dev/shm /usr/lib/systemd -name '*metastore*'; sed -n /^metastore:/p /etc/{passwd,group})
-    [ -z "$left" ] || fail "left by the purge: $left"
+    leftovers=$(find /etc /var/lib /run /dev/shm /usr/lib/systemd -name '*metastore*'; sed -n /^metastore:/p /etc/{passwd,group})
+    [ -z "$leftovers" ] || fail "files or accounts remain after the purge: $leftovers"
     trap - EXIT
     touch /passed
 }
 
-# As process 1 of new namespaces. Only the journal and the test are started, and the kernel's settings are read-only.
+# Runs as PID 1 of new namespaces and starts systemd with only the journal and the test service.
+# Kernel settings are mounted read-only.
 boot() {
     local root=$2/root
     mkdir "$2"/{upper,work,root}
@@ -67,7 +70,7 @@ SuccessAction=exit-force
 FailureAction=exit-force
 [Service]
 ExecStart=/package.sh --live
-StandardOutput=file:/said
+StandardOutput=file:/output
 END
     cd "$root"
     pivot_root . mnt
@@ -76,7 +79,7 @@ END
         env -i container=test /lib/systemd/systemd --unit=package-test.service
 }
 
-# In a mount namespace, with a directory to work in.
+# Runs in a mount namespace. Boots the overlay in its own cgroup, with $2 as the working directory.
 contain() {
     mount -t tmpfs tmpfs "$2"
     group=$(findmnt -n -f -t cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/self/cgroup)/package-test-$$
@@ -85,21 +88,22 @@ contain() {
     (
         echo 0 >"$group/cgroup.procs"
         exec timeout --foreground -s KILL 80 unshare --mount --net --pid --ipc --uts --cgroup --kill-child "$0" --boot "$@"
-    ) || echo "package: the system has ended with status $?" >&2
-    [ -e "$2/upper/passed" ] || fail "$(cat "$2/upper/said")"
+    ) || echo "package: the test system exited with status $?" >&2
+    [ -e "$2/upper/passed" ] || fail "$(cat "$2/upper/output")"
 }
 
 case $1 in
---live | --boot | --contain) "${1#--}" "${@:2}" ;;
+--live) test_lifecycle ;;
+--boot | --contain) "${1#--}" "${@:2}" ;;
 *)
     lintian --allow-root --fail-on error,warning "$1"
     if ! unshare --mount true 2>/dev/null || [ ! -x /lib/systemd/systemd ] || [ ! -w "$(findmnt -n -f -t cgroup2 -o TARGET)" ]; then
-        echo "package: lintian is content; the rest skipped: needs root, systemd and cgroup2"
+        echo "package: lintian passed; the installation test was skipped because it needs root, systemd and cgroup2"
         exit 0
     fi
     dir=$(mktemp -d)
     trap 'rmdir "$dir"' EXIT
     unshare --mount "$0" --contain "$1" "$dir"
-    echo "package: lintian is content; installed, upgraded, removed and purged"
+    echo "package: lintian passed; installed, upgraded, removed and purged"
     ;;
 esac

@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
-"""The benchmark: metastore side by side with etcd, a bare libh2o handler and the raw disk.
+"""Benchmarks metastore against etcd, a bare libh2o handler and the raw disk.
 
     bench.py --build DIR [--parts LIST] [--rounds N] [--seconds S]
 
-Parts: throughput, grpc, watch, leases, memory, million, start (one node);
-engines, tenmillion, snapshot (RocksDB beside memory, large states);
-cluster, failover, catchup (three nodes on this machine). Rounds of all
-servers are interleaved, so that a machine that gets slower hits all alike; the table shows medians and
-the spread. Writes DIR/bench.json and DIR/bench.svg. Python's standard library, wrk, h2load, and etcd if
-it is installed.
+Parts:
+    one node          throughput, grpc, watch, leases, memory, million, start
+    storage engines   engines, tenmillion, snapshot
+    three nodes       cluster, failover, catchup
+
+The rounds of all servers are interleaved, so that a change in the machine's speed affects them
+equally. The table shows medians and their spread. The results are also written to DIR/bench.json
+and DIR/bench.svg. Requires wrk and h2load. etcd is measured if it is on the PATH.
 """
 import argparse
 import json
@@ -22,21 +24,21 @@ import engines
 import grpc_calls
 import single
 import streams
-from report import Results, machine, print_table, rows_of, write_picture
+from report import Results, machine, print_table, rows_of, write_chart
 from servers import BareH2o, Etcd, Metastore
 
 ONE_NODE = {**grpc_calls.PARTS, **streams.PARTS, **single.PARTS}
 GOALS = {**single.GOALS, **grpc_calls.GOALS, **streams.GOALS, **engines.GOALS, **cluster.GOALS}
 
 
-def run_single(results, wanted, directory, args):
+def run_single(results, selected, directory, args):
     bare_path = os.path.join(args.build, "tests/bench/bare_h2o")
     servers = [Metastore(directory, os.path.join(args.build, "metastore")),
                Etcd(directory) if shutil.which("etcd") else None,
                BareH2o(directory, bare_path) if os.path.exists(bare_path) else None]
     try:
         for name, part in ONE_NODE.items():
-            if name in wanted:
+            if name in selected:
                 for server in filter(None, servers):
                     server.data = "million" if name == "start" else name
                 print(f"  measuring {name}", flush=True)
@@ -50,32 +52,33 @@ def main():
     names = list(ONE_NODE) + list(engines.PARTS) + list(cluster.PARTS)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build", required=True)
-    parser.add_argument("--parts", default=",".join(names), help="of " + ",".join(names))
+    parser.add_argument("--parts", default=",".join(names), help="comma-separated subset of " + ",".join(names))
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=5, help="per measurement")
+    parser.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     parser.add_argument("--keys", type=int, default=single.MILLION,
-                        help="of the parts million, snapshot and catchup")
+                        help="number of keys for the parts million, snapshot and catchup")
     parser.add_argument("--many", type=int, default=10 * single.MILLION,
-                        help="keys of the part tenmillion")
-    parser.add_argument("--watches", type=int, default=single.MILLION, help="idle ones, of the part watch")
+                        help="number of keys for the part tenmillion")
+    parser.add_argument("--watches", type=int, default=single.MILLION,
+                        help="number of idle watches for the part watch")
     args = parser.parse_args()
     args.build = os.path.abspath(args.build)
-    wanted = args.parts.split(",")
-    if not set(wanted) <= set(names) or args.rounds < 1 or args.seconds < 1 or args.keys < 1 \
+    selected = args.parts.split(",")
+    if not set(selected) <= set(names) or args.rounds < 1 or args.seconds < 1 or args.keys < 1 \
             or args.many < 1 or args.watches < 1:
-        parser.error("unknown part or impossible number")
+        parser.error("unknown part, or a number that is not positive")
 
     subtitle = f"{machine()}; medians of {args.rounds} rounds, {args.seconds} s each"
     print(subtitle)
     print("wrk -t1 -c64 and -c1, 16 B keys, 128 B values; etcd through its JSON gateway"
-          if shutil.which("etcd") else "etcd is not installed: its columns stay empty", flush=True)
+          if shutil.which("etcd") else "etcd is not installed: the etcd columns will be empty", flush=True)
     results = Results()
-    # Beside the build: the disk that is measured is one of the machine's, not a tmpfs.
+    # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
     directory = tempfile.mkdtemp(prefix="bench-data-", dir=args.build)
     try:
-        run_single(results, wanted, directory, args)
+        run_single(results, selected, directory, args)
         for name, part in {**engines.PARTS, **cluster.PARTS}.items():
-            if name in wanted:
+            if name in selected:
                 print(f"  measuring {name}", flush=True)
                 part(results, directory, args)
     finally:
@@ -86,7 +89,7 @@ def main():
     with open(os.path.join(args.build, "bench.json"), "w", encoding="utf-8") as f:
         json.dump({"machine": machine(), "command": sys.argv, "rounds": args.rounds,
                    "seconds": args.seconds, "rows": rows, "samples": results.samples}, f, indent=1)
-    write_picture(rows, os.path.join(args.build, "bench.svg"), subtitle)
+    write_chart(rows, os.path.join(args.build, "bench.svg"), subtitle)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Three nodes on one machine: throughput, latency, failover, a new node catching up."""
+"""Benchmarks of three nodes on one machine: throughput, latency, failover and catch-up."""
 import base64
 import http.client
 import json
@@ -19,11 +19,11 @@ NODES = 3
 FAILOVERS = 10
 CATCH_UP_CONNECTIONS = 16
 CATCH_UP_DEADLINE_S = 300
-GIVE_UP_S = 30
+TIMEOUT_S = 30
 
 
 class MetastoreNode(Metastore):
-    """Node id of a cluster whose peers' ports are in the list they share."""
+    """One member of a metastore cluster. All members share the list peer_ports."""
 
     def __init__(self, directory, binary, node_id, peer_ports):
         super().__init__(directory, binary)
@@ -44,7 +44,7 @@ class MetastoreNode(Metastore):
                              text=True, check=True).stdout
         return json.loads(out)["node"]
 
-    def leads(self):
+    def is_leader(self):
         return self.status()["state"] == "leader"
 
 
@@ -70,14 +70,14 @@ class EtcdNode(Etcd):
                 "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
                 "--initial-cluster", members]
 
-    def leads(self):
-        with self.request("POST", "/v3/maintenance/status", b"{}") as answer:
-            status = json.load(answer)
+    def is_leader(self):
+        with self.request("POST", "/v3/maintenance/status", b"{}") as response:
+            status = json.load(response)
         return status["leader"] == status["header"]["member_id"]
 
 
 class Cluster:
-    """Nodes of one kind, started and stopped together."""
+    """A cluster of metastore or etcd nodes that are started and stopped together."""
 
     def __init__(self, name, make_node):
         peer_ports = [free_port() for _ in range(NODES)]
@@ -93,12 +93,12 @@ class Cluster:
             node.wait_served()
 
     def leader(self):
-        """The node that leads; asking is the only way that both kinds share."""
-        deadline = time.monotonic() + GIVE_UP_S
+        """Returns the leader. Polls, because that works for both metastore and etcd."""
+        deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             for node in self.nodes:
                 try:
-                    if node.process is not None and node.leads():
+                    if node.process is not None and node.is_leader():
                         return node
                 except (OSError, subprocess.CalledProcessError, urllib.error.URLError):
                     pass
@@ -112,24 +112,24 @@ class Cluster:
 
 def clusters(directory, args):
     binary = os.path.join(args.build, "metastore")
-    made = [Cluster("metastore", lambda i, ports: MetastoreNode(directory, binary, i, ports))]
+    all_clusters = [Cluster("metastore", lambda i, ports: MetastoreNode(directory, binary, i, ports))]
     if shutil.which("etcd"):
-        made.append(Cluster("etcd", lambda i, ports: EtcdNode(directory, i, ports)))
-    return made
+        all_clusters.append(Cluster("etcd", lambda i, ports: EtcdNode(directory, i, ports)))
+    return all_clusters
 
 
 def throughput(results, directory, args):
-    made = clusters(directory, args)
+    all_clusters = clusters(directory, args)
     try:
-        for cluster in made:
+        for cluster in all_clusters:
             cluster.start("cluster")
             leader = cluster.leader()
-            wrk(leader, leader.put, 64, max(1, args.seconds // 2))  # all keys exist, all is warm
+            wrk(leader, leader.put, 64, max(1, args.seconds // 2))  # create the keys and warm up
         for _ in range(args.rounds):
-            for cluster in made:
+            for cluster in all_clusters:
                 measure(results, cluster, args.seconds)
     finally:
-        for cluster in made:
+        for cluster in all_clusters:
             cluster.clean()
 
 
@@ -152,7 +152,7 @@ def measure(results, cluster, seconds):
 
 
 def put_once(node, timeout_s):
-    """True when the PUT was acknowledged."""
+    """Returns true if the PUT was acknowledged."""
     connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=timeout_s)
     try:
         if isinstance(node, Etcd):
@@ -168,64 +168,64 @@ def put_once(node, timeout_s):
         connection.close()
 
 
-def ms_until_acknowledged(nodes, began):
-    """Asks all of them at the same time, again and again; the first success counts."""
+def ms_until_acknowledged(nodes, started):
+    """Retries a PUT on all nodes in parallel. Returns the time from `started` to the first success."""
     done = threading.Event()
     times = []
 
-    def ask(node):
-        while not done.is_set() and time.monotonic() - began < GIVE_UP_S:
+    def retry_put(node):
+        while not done.is_set() and time.monotonic() - started < TIMEOUT_S:
             if put_once(node, 1.0):
-                times.append((time.monotonic() - began) * 1000)
+                times.append((time.monotonic() - started) * 1000)
                 done.set()
                 return
             time.sleep(0.002)
 
-    threads = [threading.Thread(target=ask, args=(node,)) for node in nodes]
+    threads = [threading.Thread(target=retry_put, args=(node,)) for node in nodes]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
     if not times:
-        sys.exit(f"bench: no PUT acknowledged within {GIVE_UP_S} s")
+        sys.exit(f"bench: no PUT acknowledged within {TIMEOUT_S} s")
     return min(times)
 
 
 def failover(results, directory, args):
-    made = clusters(directory, args)
+    all_clusters = clusters(directory, args)
     try:
-        for cluster in made:
+        for cluster in all_clusters:
             cluster.start("failover")
         for _ in range(FAILOVERS):
-            for cluster in made:
+            for cluster in all_clusters:
                 leader = cluster.leader()
                 others = [node for node in cluster.nodes if node is not leader]
-                began = time.monotonic()
-                leader.kill_at_once()
-                results.add("kill -9 the leader's node to PUT", cluster.name,
-                            ms_until_acknowledged(others, began))
+                started = time.monotonic()
+                leader.send_sigkill()
+                results.add("recovery from kill -9 of the leader", cluster.name,
+                            ms_until_acknowledged(others, started))
                 leader.kill()
                 leader.start()
         for _ in range(FAILOVERS):
-            kill_workers_of_leader(results, made[0])
+            kill_workers_of_leader(results, all_clusters[0])
     finally:
-        for cluster in made:
+        for cluster in all_clusters:
             cluster.clean()
 
 
 def kill_workers_of_leader(results, cluster):
     leader = cluster.leader()
-    began = time.monotonic()
+    started = time.monotonic()
     os.kill(leader.worker("raftd"), signal.SIGKILL)
-    results.add("kill -9 the leader's raftd to PUT", cluster.name,
-                ms_until_acknowledged(cluster.nodes, began))
+    results.add("recovery from kill -9 of its raftd", cluster.name,
+                ms_until_acknowledged(cluster.nodes, started))
     leader = cluster.leader()
     term = leader.status()["term"]
-    began = time.monotonic()
+    started = time.monotonic()
     os.kill(leader.worker("storaged"), signal.SIGKILL)
-    results.add("kill -9 the leader's storaged to PUT", cluster.name,
-                ms_until_acknowledged([leader], began))
-    results.add("terms that cost", cluster.name, cluster.leader().status()["term"] - term)
+    results.add("recovery from kill -9 of its storaged", cluster.name,
+                ms_until_acknowledged([leader], started))
+    results.add("elections caused by that kill", cluster.name, cluster.leader().status()["term"] - term)
 
 
 # ---- a new node -----------------------------------------------------------------------------
@@ -253,10 +253,10 @@ def add_node(results, directory, cluster, leader):
     node.extra = ["--join"]
     cluster.nodes.append(node)
     with leader.request("POST", f"/{new_id}",
-                        f"http://127.0.0.1:{cluster.peer_ports[-1]}".encode()) as answer:
-        if answer.status != 204:
-            sys.exit(f"bench: adding a member was answered with {answer.status}")
-    began = time.monotonic()
+                        f"http://127.0.0.1:{cluster.peer_ports[-1]}".encode()) as response:
+        if response.status != 204:
+            sys.exit(f"bench: adding a member returned status {response.status}")
+    started = time.monotonic()
     node.launch()
     worst = 0
     while True:
@@ -265,10 +265,10 @@ def add_node(results, directory, cluster, leader):
         results.add("PUT p99 while a node catches up", cluster.name, p99)
         if has_caught_up(node, leader):
             break
-        if time.monotonic() - began > CATCH_UP_DEADLINE_S:
-            sys.exit("bench: the new node does not catch up")
-    results.add("a new node catches up", cluster.name, time.monotonic() - began)
-    results.add("PUT p99 in the worst second of it", cluster.name, worst)
+        if time.monotonic() - started > CATCH_UP_DEADLINE_S:
+            sys.exit("bench: the new node did not catch up in time")
+    results.add("catch-up time of a new node", cluster.name, time.monotonic() - started)
+    results.add("PUT p99, worst second of catch-up", cluster.name, worst)
 
 
 def has_caught_up(node, leader):
@@ -283,7 +283,7 @@ def at_most(limit):
     return lambda m, e, y: m <= limit
 
 
-# As report.rows_of reads them; etcd's column holds its value in the same run.
+# See report.rows_of() for the format.
 GOALS = {
     "3 nodes: PUT/s at the leader": ("/s", None, ">= 4 x etcd",
                                      lambda m, e, y: e is None or m >= 4 * e),
@@ -295,15 +295,15 @@ GOALS = {
     "3 nodes: PUT/s through a follower": ("/s", None, ">= 3 x etcd",
                                           lambda m, e, y: e is None or m >= 3 * e),
     "3 nodes: gRPC Put/s, 8 x 8 calls": times_etcd(4),
-    "kill -9 the leader's node to PUT": ("ms", None, "<= etcd",
+    "recovery from kill -9 of the leader": ("ms", None, "<= etcd",
                                          lambda m, e, y: e is None or m <= e),
-    "kill -9 the leader's raftd to PUT": ("ms", None, "< 300 ms", at_most(300)),
-    "kill -9 the leader's storaged to PUT": ("ms", None, "", None),
-    "terms that cost": ("", None, "0", at_most(0)),
+    "recovery from kill -9 of its raftd": ("ms", None, "< 300 ms", at_most(300)),
+    "recovery from kill -9 of its storaged": ("ms", None, "", None),
+    "elections caused by that kill": ("", None, "0", at_most(0)),
     "PUT p99 while a node catches up": ("us", "before", "<= 3 x before",
                                         lambda m, e, y: m <= 3 * y),
-    "PUT p99 in the worst second of it": ("us", None, "", None),
-    "a new node catches up": ("s", None, "", None),
+    "PUT p99, worst second of catch-up": ("us", None, "", None),
+    "catch-up time of a new node": ("s", None, "", None),
 }
 
 PARTS = {"cluster": throughput, "failover": failover, "catchup": catch_up}

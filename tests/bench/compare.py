@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Two builds of metastore side by side: has a change cost speed?
+"""Compares the performance of two builds of metastore.
 
     compare.py BEFORE/metastore AFTER/metastore [--rounds N] [--seconds S] [-- options of the nodes]
 
-The figures are those of the benchmark's part "throughput". A machine's speed drifts by more than the
-few percent in question, so each figure is taken from both builds within seconds, in turns, and
-what counts is the median of these ratios, with its 95% confidence interval.
+The measurements are those of the benchmark's "throughput" part. A machine's speed can drift by more
+than the difference between two builds. Each measurement therefore alternates between the builds,
+and the result is the median of the ratios, with its 95% confidence interval.
 
-A virtual machine with a CPU quota is paused when it has used that up. The busier build is paused
-more, and its p99 then is the pause. The last line shows it; `taskset -c 0` keeps both below the quota.
+A virtual machine is paused when it exceeds its CPU quota. The busier build is paused more often,
+and the pauses dominate its p99 latency. The last line of output shows this steal time. Run under
+`taskset -c 0` to keep both builds below the quota.
 """
 import argparse
 import math
@@ -17,17 +18,18 @@ import statistics
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True  # the source tree stays as it is
+sys.dont_write_bytecode = True  # do not write __pycache__ into the source tree
 
 from report import Results, machine, number
 from servers import Metastore, running
 from single import wrk
 
-ROUNDS_PER_START = 5  # where its memory and files happen to lie makes a node faster or slower
+# The nodes are restarted periodically, because the layout of memory and files affects their speed.
+ROUNDS_PER_START = 5
 
 
 def steal_ms():
-    """For how long the host has kept this machine's cores waiting."""
+    """Returns the total time for which the hypervisor has withheld this machine's cores."""
     with open("/proc/stat", encoding="ascii") as stat:
         return int(stat.readline().split()[8]) * 1000 // os.sysconf("SC_CLK_TCK")
 
@@ -46,20 +48,20 @@ def measure(results, stolen, servers, seconds):
 
 
 def run_rounds(results, stolen, args, rounds):
-    # Beside the build: the disk that is measured is one of the machine's, not a tmpfs.
+    # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
     with tempfile.TemporaryDirectory(prefix="bench-data-", dir=os.path.dirname(args.after)) as where:
         servers = [Metastore(where, binary, args.options) for binary in (args.before, args.after)]
         servers[0].name, servers[1].name = "before", "after"
         with running(servers):
             for server in servers:
-                wrk(server, "put", 64, 3)  # all keys exist, all is warm
+                wrk(server, "put", 64, 3)  # create the keys and warm up
             for count in rounds:
                 print(f"\r  round {count + 1} of {args.rounds}", end="", file=sys.stderr, flush=True)
                 measure(results, stolen, servers if count % 2 == 0 else servers[::-1], args.seconds)
 
 
 def interval(values):
-    """Of their median, from the binomial distribution of the sign test; None: they are too few."""
+    """Returns the sign test's 95% confidence interval of the median, or None for too few values."""
     values, count = sorted(values), len(values)
     ranks = [rank for rank in range(count // 2)
              if sum(math.comb(count, i) for i in range(rank + 1)) / 2 ** count <= 0.025]
@@ -80,19 +82,19 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("before", type=os.path.abspath)
     parser.add_argument("after", type=os.path.abspath)
-    parser.add_argument("options", nargs="*", help="of both nodes")
+    parser.add_argument("options", nargs="*", help="options passed to both nodes")
     parser.add_argument("--rounds", type=int, default=30)
-    parser.add_argument("--seconds", type=int, default=1, help="per figure of 64 connections")
+    parser.add_argument("--seconds", type=int, default=1, help="duration of each 64-connection run")
     args = parser.parse_intermixed_args()
     if args.rounds < 1 or args.seconds < 1:
-        parser.error("impossible number of rounds or seconds")
+        parser.error("--rounds and --seconds must be positive")
     print(f"{machine()}; {args.rounds} rounds", flush=True)
     results, stolen = Results(), {"before": 0, "after": 0}
     for first in range(0, args.rounds, ROUNDS_PER_START):
         run_rounds(results, stolen, args, range(first, min(first + ROUNDS_PER_START, args.rounds)))
     print(file=sys.stderr)
     print_table(results)
-    print(f"{'ms stolen by the host, in all':30}{stolen['before']:9,}{stolen['after']:9,}")
+    print(f"{'total steal time in ms':30}{stolen['before']:9,}{stolen['after']:9,}")
 
 
 if __name__ == "__main__":

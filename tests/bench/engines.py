@@ -1,4 +1,4 @@
-"""The RocksDB engine beside the memory engine; large states; snapshots under load."""
+"""Benchmarks of the storage engines: RocksDB against memory, large data sets, and snapshots."""
 import json
 import os
 import re
@@ -13,10 +13,10 @@ from single import KEYS, put_until_acknowledged, wrk
 MEMORY, ROCKSDB = "memory", "rocksdb"
 BENCH_KEYS = 200000
 RATE = 10000
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
-def make(directory, args, engine, *options):
+def make_server(directory, args, engine, *options):
     server = Metastore(directory, os.path.join(args.build, "metastore"),
                        ["--storage", engine, *options])
     server.data = engine
@@ -31,7 +31,7 @@ def load(server, args, keys, connections=128):
 
 
 def column(engine):
-    """What is judged is RocksDB; memory is its yardstick."""
+    """Returns the table column of an engine. RocksDB is the subject, and memory is the baseline."""
     return "metastore" if engine == ROCKSDB else MEMORY
 
 
@@ -51,11 +51,11 @@ def microbenchmark(results, args):
 
 def engines(results, directory, args):
     microbenchmark(results, args)
-    servers = {engine: make(directory, args, engine) for engine in (MEMORY, ROCKSDB)}
+    servers = {engine: make_server(directory, args, engine) for engine in (MEMORY, ROCKSDB)}
     try:
         for server in servers.values():
             server.start()
-            wrk(server, server.put, 64, max(1, args.seconds // 2))  # all keys exist, all is warm
+            wrk(server, server.put, 64, max(1, args.seconds // 2))  # create the keys and warm up
         for _ in range(args.rounds):
             for engine, server in servers.items():
                 rate, _, p99 = wrk(server, server.put, 64, args.seconds)
@@ -70,12 +70,12 @@ def engines(results, directory, args):
 
 
 def timed_start(server):
-    began = time.monotonic()
+    started = time.monotonic()
     server.start()
-    return (time.monotonic() - began) * 1000
+    return (time.monotonic() - started) * 1000
 
 
-def ask_at_a_rate(server, args):
+def paced_get_p99_ms(server, args):
     out = subprocess.run([os.path.join(args.build, "tests/bench/paced"), str(server.port),
                           str(args.many), str(RATE), str(args.seconds), "64"],
                          capture_output=True, text=True, check=True).stdout
@@ -83,21 +83,21 @@ def ask_at_a_rate(server, args):
 
 
 def tenmillion(results, directory, args):
-    server = make(directory, args, ROCKSDB)
+    server = make_server(directory, args, ROCKSDB)
     try:
         server.start()
         results.add("RocksDB load PUT/s, distinct keys", "metastore", load(server, args, args.many))
-        results.add("RocksDB PSS after loading them", "metastore", server.pss_mb())
+        results.add("RocksDB PSS after loading", "metastore", server.pss_mb())
         for _ in range(min(args.rounds, 3)):
             server.stop()
-            results.add("RocksDB start after a stop", "metastore", timed_start(server))
+            results.add("RocksDB start after a clean shutdown", "metastore", timed_start(server))
             server.kill()
-            results.add("RocksDB start after a power cut", "metastore", timed_start(server))
+            results.add("RocksDB start after a power failure", "metastore", timed_start(server))
             results.add("RocksDB GET p99 at 10,000/s, any key", "metastore",
-                        ask_at_a_rate(server, args))
+                        paced_get_p99_ms(server, args))
             results.add("RocksDB PSS", "metastore", server.pss_mb())
             os.kill(server.worker("storaged"), signal.SIGKILL)
-            results.add("RocksDB kill -9 storaged to PUT", "metastore",
+            results.add("RocksDB recovery from kill -9 of storaged", "metastore",
                         put_until_acknowledged(server))
         results.add("RocksDB disk / raw bytes", "metastore",
                     server.metric("metastore_rocksdb_sst_bytes") / (args.many * (16 + 128)))
@@ -106,9 +106,9 @@ def tenmillion(results, directory, args):
 
 
 def snapshot(results, directory, args):
-    """The configuration is reloaded with a lower bound: the snapshot is due at once."""
+    """Measures PUT latency during a snapshot, which is triggered by lowering snapshot-count."""
     path = os.path.join(directory, "snapshot.ini")
-    server = make(directory, args, MEMORY, "--config", path)
+    server = make_server(directory, args, MEMORY, "--config", path)
 
     def write(count):
         with open(path, "w", encoding="ascii") as f:
@@ -123,17 +123,17 @@ def snapshot(results, directory, args):
                         wrk(server, server.put, 64, 1)[2])
         write(1)
         server.process.send_signal(signal.SIGHUP)
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while server.metric("metastore_snapshots_total") == 0:
             if time.monotonic() > deadline:
-                server.fail("writes no snapshot")
+                server.fail("did not write a snapshot")
             results.add("PUT p99 while a snapshot is written", "metastore",
                         wrk(server, server.put, 64, 1)[2])
     finally:
         server.clean()
 
 
-# As report.rows_of reads them.
+# See report.rows_of() for the format.
 GOALS = {
     "engine: get": ("/s", MEMORY, "", None),
     "engine: put": ("/s", MEMORY, "", None),
@@ -145,12 +145,12 @@ GOALS = {
                                         lambda m, e, y: m >= 0.6 * y),
     "RocksDB GET p99": ("us", MEMORY, "", None),
     "RocksDB load PUT/s, distinct keys": ("/s", None, "", None),
-    "RocksDB PSS after loading them": ("MB", None, "< 600 MB", lambda m, e, y: m < 600),
-    "RocksDB start after a stop": ("ms", None, "< 2000 ms", lambda m, e, y: m < 2000),
-    "RocksDB start after a power cut": ("ms", None, "< 2000 ms", lambda m, e, y: m < 2000),
+    "RocksDB PSS after loading": ("MB", None, "< 600 MB", lambda m, e, y: m < 600),
+    "RocksDB start after a clean shutdown": ("ms", None, "< 2000 ms", lambda m, e, y: m < 2000),
+    "RocksDB start after a power failure": ("ms", None, "< 2000 ms", lambda m, e, y: m < 2000),
     "RocksDB GET p99 at 10,000/s, any key": ("ms", None, "< 5 ms", lambda m, e, y: m < 5),
     "RocksDB PSS": ("MB", None, "< 600 MB", lambda m, e, y: m < 600),
-    "RocksDB kill -9 storaged to PUT": ("ms", None, "", None),
+    "RocksDB recovery from kill -9 of storaged": ("ms", None, "", None),
     "RocksDB disk / raw bytes": ("x", None, "", None),
     "PUT p99 while a snapshot is written": ("us", "before", "<= 2 x before",
                                             lambda m, e, y: m <= 2 * y),

@@ -1,4 +1,4 @@
-"""Samples, medians, the table and the picture."""
+"""Collects benchmark samples, and formats them as a table and an SVG chart."""
 import os
 import platform
 import re
@@ -19,7 +19,7 @@ class Results:
         return statistics.median(values) if values else None
 
     def spread(self, metric, server):
-        """Half of the range, in percent of the median."""
+        """Returns half of the range of the samples, as a percentage of their median."""
         values = self.samples.get(metric, {}).get(server, [])
         middle = statistics.median(values) if values else 0
         return (max(values) - min(values)) / 2 / middle * 100 if middle and len(values) > 1 else None
@@ -32,62 +32,66 @@ def number(value):
 
 
 def rows_of(results, goals):
-    """goals: metric -> unit, yardstick (server), goal as text, test of (metastore, etcd, yardstick)."""
+    """Returns one table row for each metric in `goals` that has samples.
+
+    `goals` maps a metric to a tuple: its unit, the name of its baseline server, the goal as text, and
+    a function that checks the goal. The function takes the medians of metastore, etcd and the baseline.
+    """
     rows = []
-    for metric, (unit, yardstick, goal, test) in goals.items():
+    for metric, (unit, baseline, goal, test) in goals.items():
         ours = results.median(metric, "metastore")
         if ours is None:
             continue
         theirs = results.median(metric, "etcd")
-        measure = results.median(metric, yardstick) if yardstick else None
+        reference = results.median(metric, baseline) if baseline else None
         rows.append({
             "metric": metric, "unit": unit, "metastore": ours, "etcd": theirs,
             "ratio": ours / theirs if theirs else None,
-            "yardstick": yardstick, "yardstick_value": measure,
-            "yardstick_ratio": ours / measure if measure else None,
+            "baseline": baseline, "baseline_value": reference,
+            "baseline_ratio": ours / reference if reference else None,
             "spread_percent": results.spread(metric, "metastore"),
             "goal": goal,
-            "met": None if test is None or (yardstick in ("disk", "before") and measure is None)
-            else bool(test(ours, theirs, measure)),
+            "met": None if test is None or (baseline in ("disk", "before") and reference is None)
+            else bool(test(ours, theirs, reference)),
         })
     return rows
 
 
 def print_table(rows):
-    head = ["metric", "metastore", "etcd", "ratio", "yardstick", "ratio", "spread", "goal", ""]
-    lines = [head]
+    header = ["metric", "metastore", "etcd", "ratio", "baseline", "ratio", "spread", "goal", ""]
+    lines = [header]
     for r in rows:
         lines.append([
             r["metric"], f"{number(r['metastore'])} {r['unit']}",
             f"{number(r['etcd'])} {r['unit']}" if r["etcd"] is not None else "-",
             number(r["ratio"]),
-            f"{r['yardstick']} {number(r['yardstick_value'])}" if r["yardstick_value"] else "-",
-            number(r["yardstick_ratio"]),
+            f"{r['baseline']} {number(r['baseline_value'])}" if r["baseline_value"] else "-",
+            number(r["baseline_ratio"]),
             f"+-{r['spread_percent']:.0f}%" if r["spread_percent"] is not None else "-",
             r["goal"], {True: "met", False: "MISSED", None: ""}[r["met"]]])
-    widths = [max(len(line[i]) for line in lines) for i in range(len(head))]
+    widths = [max(len(line[i]) for line in lines) for i in range(len(header))]
     for line in lines:
         print("  ".join(cell.ljust(width) if i in (0, 7) else cell.rjust(width)
                         for i, (cell, width) in enumerate(zip(line, widths))).rstrip())
 
 
-def write_picture(rows, path, subtitle):
-    """Bars for metastore, etcd and yardstick, each metric on a scale of its own."""
-    colours = {"metastore": "#2a6fbb", "etcd": "#999999", "yardstick": "#d9a441"}
+def write_chart(rows, path, subtitle):
+    """Writes a bar chart of metastore, etcd and the baseline. Each metric has its own scale."""
+    colors = {"metastore": "#2a6fbb", "etcd": "#999999", "baseline": "#d9a441"}
     left, width, bar, gap = 220, 520, 14, 16
     parts, y = [], 60
     for r in rows:
         bars = [("metastore", r["metastore"], "metastore")]
         if r["etcd"] is not None:
             bars.append(("etcd", r["etcd"], "etcd"))
-        if r["yardstick_value"] is not None:
-            bars.append((r["yardstick"], r["yardstick_value"], "yardstick"))
+        if r["baseline_value"] is not None:
+            bars.append((r["baseline"], r["baseline_value"], "baseline"))
         largest = max(value for _, value, _ in bars)
         parts.append(f'<text x="{left - 10}" y="{y + 11}" text-anchor="end">{r["metric"]}</text>')
-        for name, value, colour in bars:
+        for name, value, color in bars:
             length = max(1, width * value / largest) if largest > 0 else 1
             parts.append(f'<rect x="{left}" y="{y}" width="{length:.0f}" height="{bar}" '
-                         f'fill="{colours[colour]}"/>')
+                         f'fill="{colors[color]}"/>')
             parts.append(f'<text x="{left + length + 6:.0f}" y="{y + 11}" fill="#444">'
                          f'{name} {number(value)} {r["unit"]}</text>')
             y += bar + 2
@@ -96,7 +100,7 @@ def write_picture(rows, path, subtitle):
         f.write(f'<svg xmlns="http://www.w3.org/2000/svg" width="960" height="{y}" '
                 'font-family="sans-serif" font-size="12">\n'
                 '<rect width="100%" height="100%" fill="white"/>\n'
-                '<text x="20" y="24" font-size="16">metastore beside etcd</text>\n'
+                '<text x="20" y="24" font-size="16">metastore compared with etcd</text>\n'
                 f'<text x="20" y="42" fill="#444">{subtitle}</text>\n'
                 + "\n".join(parts) + "\n</svg>\n")
 

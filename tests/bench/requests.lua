@@ -1,7 +1,7 @@
--- What wrk sends: requests made once, cycled through, so that making them costs nothing.
+-- Request generator for wrk. The requests are built once and reused, to keep the client's cost low.
 --   wrk ... -s requests.lua URL -- KIND [KEYS]
 -- KIND: put, get (metastore); etcd-put, etcd-get (etcd's JSON gateway).
--- Ends with one line that bench.py reads.
+-- Prints a final RESULT line, which single.py parses.
 
 local alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 

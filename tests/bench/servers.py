@@ -1,4 +1,4 @@
-"""The processes under test: metastore, etcd, a bare libh2o handler."""
+"""Starts and stops the servers under test: metastore, etcd and a bare libh2o handler."""
 import base64
 import contextlib
 import json
@@ -31,14 +31,14 @@ def pss_mb_of(pid):
 
 @contextlib.contextmanager
 def running(servers):
-    """Those that are not None, from their start to their stop."""
-    there = [server for server in servers if server is not None]
+    """Starts the servers that are not None, yields them, and stops them on exit."""
+    active = [server for server in servers if server is not None]
     try:
-        for server in there:
+        for server in active:
             server.start()
-        yield there
+        yield active
     finally:
-        for server in there:
+        for server in active:
             server.stop()
 
 
@@ -57,7 +57,7 @@ class Server:
         raise NotImplementedError
 
     def data_dir(self):
-        """Of the part that runs: what one left behind must not weigh on the next."""
+        """Returns the data directory. Each benchmark part has its own, so that parts are independent."""
         return os.path.join(self.dir, self.name + "-" + self.data)
 
     def launch(self):
@@ -73,19 +73,19 @@ class Server:
         raise NotImplementedError
 
     def wait_served(self):
-        """Returns once a request is answered; asking is the only way that all servers share."""
+        """Polls until the server responds to a request. Polling works for every kind of server."""
         deadline = time.monotonic() + START_DEADLINE_S
         while time.monotonic() < deadline:
             if self.process.poll() is not None:
                 status, self.process = self.process.returncode, None
-                self.fail(f"ended with {status}")
+                self.fail(f"exited with status {status}")
             try:
                 if self.serves():
                     return
             except OSError:
                 pass
             time.sleep(0.001)
-        self.fail("does not answer")
+        self.fail("did not respond in time")
 
     def stop(self):
         if self.process is not None:
@@ -93,14 +93,14 @@ class Server:
             self.process.wait()
             self.process = None
 
-    def kill_at_once(self):
-        """All processes; does not wait for their end."""
+    def send_sigkill(self):
+        """Sends SIGKILL to all of the server's processes, without waiting for them."""
         os.killpg(self.process.pid, signal.SIGKILL)
 
     def kill(self):
-        """All of it, and until all of it is gone: a worker holds the port as long as it lives."""
+        """Kills all of the server's processes and waits for them, so that the port is free."""
         watched = [os.pidfd_open(pid) for pid in self.pids()]
-        self.kill_at_once()
+        self.send_sigkill()
         self.process.wait()
         self.process = None
         for fd in watched:
@@ -108,20 +108,20 @@ class Server:
             os.close(fd)
 
     def clean(self):
-        """The end of this server, whatever state it is in."""
+        """Kills the server if it is running."""
         if self.process is not None:
             self.kill()
 
     def fail(self, what):
-        """Ends the benchmark with the last lines of the server's log."""
+        """Aborts the benchmark, and prints the last lines of the server's log."""
         with open(self.log_path(), encoding="utf-8", errors="replace") as f:
-            sys.exit(f"bench: {self.name} {what}; its log ends:\n" + "".join(f.readlines()[-20:]))
+            sys.exit(f"bench: {self.name} {what}; last lines of its log:\n" + "".join(f.readlines()[-20:]))
 
     def log_path(self):
         return os.path.join(self.dir, self.name + ".log")
 
     def pids(self):
-        """The process and its children."""
+        """Returns the pids of the server and its children."""
         found = [self.process.pid]
         for pid in filter(str.isdigit, os.listdir("/proc")):
             try:
@@ -158,14 +158,14 @@ class Metastore(Server):
 
     def serves(self):
         try:
-            with self.request("PUT", "/bench/ready", b"x") as answer:
-                return answer.status == 204
+            with self.request("PUT", "/bench/ready", b"x") as response:
+                return response.status == 204
         except urllib.error.HTTPError:
             return False
 
     def metric(self, name):
-        with self.request("GET", "/metrics") as answer:
-            text = answer.read().decode()
+        with self.request("GET", "/metrics") as response:
+            text = response.read().decode()
         return float(re.search(rf"^{name} (\S+)$", text, re.M).group(1))
 
     def worker(self, name):
@@ -176,7 +176,7 @@ class Metastore(Server):
         sys.exit(f"bench: no worker {name}")
 
     def lose_memory(self):
-        """What a power cut does to the memory engine."""
+        """Deletes the memory engine's files, as a power failure would."""
         shutil.rmtree(self.memory_dir)
         os.mkdir(self.memory_dir, 0o700)
 
@@ -203,8 +203,8 @@ class Etcd(Server):
         body = json.dumps({"key": base64.b64encode(b"ready").decode(),
                            "value": base64.b64encode(b"x").decode()}).encode()
         try:
-            with self.request("POST", "/v3/kv/put", body) as answer:
-                return answer.status == 200
+            with self.request("POST", "/v3/kv/put", body) as response:
+                return response.status == 200
         except urllib.error.HTTPError:
             return False
 
@@ -221,5 +221,5 @@ class BareH2o(Server):
         return [self.binary, str(self.port)]
 
     def serves(self):
-        with self.request("GET", "/bench/000000001") as answer:
-            return answer.status == 200
+        with self.request("GET", "/bench/000000001") as response:
+            return response.status == 200

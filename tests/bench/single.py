@@ -1,4 +1,4 @@
-"""One node: throughput, latency, memory, recovery."""
+"""Benchmarks of one node: throughput, latency, memory use and recovery time."""
 import json
 import os
 import re
@@ -23,7 +23,7 @@ def wrk(server, kind, connections, seconds):
     out = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     line = re.search(r"^RESULT (.*)$", out, re.M)
     if line is None:
-        sys.exit(f"bench: wrk said nothing: {out}")
+        sys.exit(f"bench: wrk printed no result: {out}")
     values = {k: int(v) for k, v in (pair.split("=") for pair in line.group(1).split())}
     if values["errors"] > 0:
         sys.exit(f"bench: {server.name}: {values['errors']} of {values['requests']} {kind} failed")
@@ -32,12 +32,12 @@ def wrk(server, kind, connections, seconds):
 
 def throughput(results, servers, args):
     metastore, etcd, _ = servers
-    with running(servers) as there:
+    with running(servers) as active:
         for server in (metastore, etcd):
             if server is not None:
-                wrk(server, server.put, 64, max(1, args.seconds // 2))  # all keys exist, all is warm
+                wrk(server, server.put, 64, max(1, args.seconds // 2))  # create the keys and warm up
         for _ in range(args.rounds):
-            for server in there:
+            for server in active:
                 measure_server(results, server, args.seconds)
             probe = subprocess.run([os.path.join(args.build, "tests/bench/disk_probe"),
                                     metastore.dir, "500"],
@@ -64,20 +64,20 @@ def memory(results, servers, _args):
         if server is None:
             continue
         server.start()
-        time.sleep(3)  # idle is a state that lasts; there is no event at its start
+        time.sleep(3)  # let the server settle after startup
         results.add("idle PSS", server.name, server.pss_mb())
         server.stop()
 
 
 def put_until_acknowledged(server):
-    """One PUT on a connection of its own: the time until its answer is there, in ms."""
-    began = time.monotonic()
+    """Sends one PUT on a new connection, and returns the time until the response in ms."""
+    started = time.monotonic()
     with socket.create_connection(("127.0.0.1", server.port), timeout=30) as s:
         s.sendall(b"PUT /bench/again HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx")
-        answer = s.recv(4096)
-    if not answer.startswith(b"HTTP/1.1 204"):
-        sys.exit(f"bench: PUT was answered with {answer[:60]!r}")
-    return (time.monotonic() - began) * 1000
+        response = s.recv(4096)
+    if not response.startswith(b"HTTP/1.1 204"):
+        sys.exit(f"bench: unexpected response to PUT: {response[:60]!r}")
+    return (time.monotonic() - started) * 1000
 
 
 def million(results, servers, args):
@@ -92,27 +92,27 @@ def million(results, servers, args):
     for _ in range(args.rounds):
         pid = metastore.worker("storaged")
         os.kill(pid, signal.SIGKILL)
-        results.add("kill -9 storaged to PUT", "metastore", put_until_acknowledged(metastore))
-    results.add("PSS with the keys", "metastore", metastore.pss_mb())
+        results.add("recovery from kill -9 of storaged", "metastore", put_until_acknowledged(metastore))
+    results.add("PSS after loading", "metastore", metastore.pss_mb())
     metastore.stop()
 
 
 def start(results, servers, args):
-    """Needs what million left in the data dir; without it the starts are those of a small store."""
+    """Measures startup time with the data that the "million" part wrote, or else with an empty store."""
     metastore = servers[0]
     for _ in range(min(args.rounds, 3)):
-        began = time.monotonic()
+        started = time.monotonic()
         metastore.start()
-        results.add("start after a stop", "metastore", (time.monotonic() - began) * 1000)
+        results.add("start after a clean shutdown", "metastore", (time.monotonic() - started) * 1000)
         metastore.kill()
         metastore.lose_memory()
-        began = time.monotonic()
+        started = time.monotonic()
         metastore.start()
-        results.add("start after a power cut", "metastore", (time.monotonic() - began) * 1000)
+        results.add("start after a power failure", "metastore", (time.monotonic() - started) * 1000)
         metastore.stop()
 
 
-# As report.rows_of reads them.
+# See report.rows_of() for the format.
 GOALS = {
     "PUT/s, 64 connections": ("/s", None, ">= 4 x etcd, >= 30000",
                               lambda m, e, y: m >= 30000 and (e is None or m >= 4 * e)),
@@ -126,10 +126,10 @@ GOALS = {
     "idle PSS": ("MB", None, "< 40 MB", lambda m, e, y: m < 40),
     "load PUT/s, distinct keys": ("/s", None, "", None),
     "memory engine / raw bytes": ("x", None, "<= 2.2", lambda m, e, y: m <= 2.2),
-    "PSS with the keys": ("MB", None, "", None),
-    "kill -9 storaged to PUT": ("ms", None, "< 100 ms", lambda m, e, y: m < 100),
-    "start after a stop": ("ms", None, "< 1000 ms", lambda m, e, y: m < 1000),
-    "start after a power cut": ("ms", None, "< 3000 ms", lambda m, e, y: m < 3000),
+    "PSS after loading": ("MB", None, "", None),
+    "recovery from kill -9 of storaged": ("ms", None, "< 100 ms", lambda m, e, y: m < 100),
+    "start after a clean shutdown": ("ms", None, "< 1000 ms", lambda m, e, y: m < 1000),
+    "start after a power failure": ("ms", None, "< 3000 ms", lambda m, e, y: m < 3000),
 }
 
 PARTS = {"throughput": throughput, "memory": memory, "million": million, "start": start}

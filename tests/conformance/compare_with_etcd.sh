@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# Runs a client against etcd and against this server, and compares what it prints: compare_with_etcd.sh BUILD CLIENT
-# CLIENT gets the port. It prints nothing that has to differ, and ends with status 77 if it cannot run here.
+# Runs a client against etcd and against metastore, and compares its output.
+# Usage: compare_with_etcd.sh BUILD CLIENT
+#
+# CLIENT receives the server's port as its argument. It must omit values that legitimately differ,
+# such as member IDs. It exits with status 77 if it cannot run on this machine.
 set -u
 build=$1
 client=$2
@@ -9,8 +12,8 @@ command -v etcd >/dev/null || { echo "FAIL: etcd is not on the PATH; run this th
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
-# Waits for the server at this port.
-ask() {
+# Waits until the server on the given port is healthy, then runs the client against it.
+run_client() {
     for _ in $(seq 600); do
         curl -sf "http://127.0.0.1:$1/health" >/dev/null && break
         sleep 0.1
@@ -25,9 +28,9 @@ etcd --data-dir "$work/etcd" --listen-client-urls "http://127.0.0.1:$etcd_port" 
     --advertise-client-urls "http://127.0.0.1:$etcd_port" --listen-peer-urls "http://127.0.0.1:$etcd_peer" \
     --initial-advertise-peer-urls "http://127.0.0.1:$etcd_peer" \
     --initial-cluster "default=http://127.0.0.1:$etcd_peer" >"$work/etcd.log" 2>&1 &
-ask "$etcd_port" >"$work/expected" &
+run_client "$etcd_port" >"$work/expected" &
 expected=$!
-ask "$port" >"$work/got"
+run_client "$port" >"$work/got"
 status=$?
 wait $expected
 if [ $status -eq 77 ]; then
@@ -39,8 +42,8 @@ elif [ $status -ne 0 ]; then
     exit 1
 elif ! diff -U3 "$work/expected" "$work/got"; then
     tail -n 20 "$work/log"
-    echo "FAIL: - is what the client printed with etcd, + with this server"
+    echo "FAIL: the client's output differs (-: etcd, +: metastore)"
     exit 1
 else
-    echo "$(wc -l <"$work/got") lines of $(basename "$client") are the same with etcd and with this server"
+    echo "$(wc -l <"$work/got") lines of $(basename "$client") output match etcd"
 fi

@@ -15,7 +15,7 @@ groups="kv txn lease watch compaction maintenance cluster malformed probe lock-e
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
-# Runs one group on one engine; the names of the pairs that differ go to a file.
+# Replays one group on one engine. Writes the names of the requests that differ to a file.
 replay() (
     storage=$1 group=$2 here=$work/$1-$2
     mkdir "$here"
@@ -34,7 +34,7 @@ replay() (
     sed -n 's/^FAIL \([^ ]*\) .*/\1/p' "$here/out"
 ) >"$work/$1-$2.differ"
 
-# All mostly wait: watches for what happens, others for leases to end.
+# The groups run in parallel, because they mostly wait for watch events and lease expiry.
 engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
 for storage in $engines; do
     for group in $groups; do
@@ -43,18 +43,18 @@ for storage in $engines; do
 done
 wait
 
-bad=0
+status=0
 for storage in $engines; do
     for group in $groups; do
         grep "^$group/" "$known" | sort >"$work/expected"
         if ! diff "$work/expected" <(sort "$work/$storage-$group.differ") >"$work/diff"; then
-            bad=1
-            echo "FAIL $storage $group: > differs, < does so no more"
+            status=1
+            echo "FAIL $storage $group: > marks a new difference, < a known difference that no longer occurs"
             grep '^[<>]' "$work/diff"
             head -n 12 "$work/$storage-$group/out" | cut -c 1-300
             tail -n 5 "$work/$storage-$group/log"
         fi
     done
 done
-[ $bad -eq 0 ] && echo "etcd's answers, but for $(wc -l <"$known") that are known to differ"
-exit $bad
+[ $status -eq 0 ] && echo "all responses match etcd, except $(wc -l <"$known") known differences"
+exit $status

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# What etcdctl prints for one command after the other, and how it exits: etcdctl.sh PORT
-# For compare_with_etcd.sh. Left out are make-mirror, which needs two servers, snapshot, whose files are each
-# server's own, users and roles, and `check perf` and `check datascale`, which measure.
+# Runs a series of etcdctl commands, and prints their output and exit status. Usage: etcdctl.sh PORT
+#
+# This is a client for compare_with_etcd.sh. It omits make-mirror (needs two servers), snapshot (the
+# file formats differ), users and roles, and the benchmarks `check perf` and `check datascale`.
 set -u -o pipefail
 command -v etcdctl >/dev/null || { echo "FAIL: etcdctl is not on the PATH"; exit 1; }
 export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=127.0.0.1:$1
 
-# The first lines that a command prints which would go on for ever: first COUNT COMMAND...
+# Prints the first COUNT lines of a command that never exits, then kills it.
+# Usage: first COUNT COMMAND...
 first() {
     local from
     exec {from}< <(exec "${@:2}")
@@ -108,9 +110,10 @@ etcdctl member remove $learner
 END
 }
 
-# What has to differ: ids, names, ports, versions, sizes, places in the log, times. And what the library
-# of etcdctl logs by itself, and from when on there is history, which is no part of the hash here.
-normalise() {
+# Masks values that legitimately differ: IDs, names, ports, versions, sizes, Raft indexes and times.
+# Also removes the client library's log lines, and compact_revision, on which metastore's hash does
+# not depend.
+normalize() {
     sed -E -e '/^\{"level":/d; s/,"compact_revision":[0-9]+//' \
         -e 's/127\.0\.0\.1:[0-9]{4,5}/ADDRESS/g; s/\b(default|node1)\b/NAME/g' \
         -e 's/took = [0-9.]+.?s/took = TIME/; s/remaining\([0-9]+s/remaining(TIME/' \
@@ -124,4 +127,4 @@ commands | while IFS= read -r command; do
     echo "> $command"
     eval "$command" 2>&1 </dev/null
     echo "status $?"
-done | normalise
+done | normalize

@@ -1,15 +1,20 @@
 #!/usr/bin/env python3
-"""Prints that many free ports of 127.0.0.1, which no other caller gets for a minute: free_ports.py N
+"""Prints N free ports on 127.0.0.1, and reserves them for a minute. Usage: free_ports.py N
 
-They lie above those that the kernel gives to connections, which could take one before its server does."""
+The ports are above the kernel's ephemeral range, so that no outgoing connection can take one before
+the server binds it.
+"""
 import errno
 import random
 import socket
 import sys
 
 
-def claim(port):
-    """Leaves a free port in TIME_WAIT: servers bind it with SO_REUSEADDR, and the next claim fails."""
+def reserve(port):
+    """Reserves a port by leaving it in TIME_WAIT. Returns false if the port is in use.
+
+    A server can still bind the port with SO_REUSEADDR, but another reservation fails.
+    """
     with socket.socket() as listener:
         try:
             listener.bind(("127.0.0.1", port))
@@ -21,11 +26,11 @@ def claim(port):
         listener.listen()
         with socket.create_connection(listener.getsockname()) as client:
             listener.accept()[0].close()
-            client.recv(1)  # the end that closes first is the one that waits
+            client.recv(1)  # the listening side must close first to enter TIME_WAIT
     return True
 
 
 candidates = list(range(61000, 65536))
 random.shuffle(candidates)
-free = filter(claim, candidates)
+free = filter(reserve, candidates)
 print(*[next(free) for _ in range(int(sys.argv[1]))])

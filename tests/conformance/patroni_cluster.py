@@ -1,8 +1,11 @@
 #!/usr/bin/python3
-"""Patroni with three PostgreSQL servers on three nodes of this store: patroni_cluster.py BUILD SECONDS
+"""Runs Patroni with three PostgreSQL servers against three metastore nodes.
 
-Bootstrap, a switchover and a failover must happen; then the store's workers are killed for SECONDS, and
-nothing may. MS_SEED repeats the order of the kills. PostgreSQL refuses root, who runs it as `nobody`.
+Usage: patroni_cluster.py BUILD SECONDS
+
+Bootstrap, a switchover and a failover must succeed. Then metastore's workers are killed at random
+for SECONDS, during which the primary must not change. MS_SEED reproduces the order of the kills.
+PostgreSQL cannot run as root, so root runs it as the user `nobody`.
 """
 import contextlib
 import glob
@@ -20,30 +23,30 @@ import urllib.request
 import psycopg2
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-PATIENCE_S = 120
+TIMEOUT_S = 120
 USER = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
 
 
-def ask(port, path, body=None):
+def request(port, path, body=None):
     data = json.dumps(body).encode() if body else None
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", data, timeout=60) as answer:
-        return answer.read().decode(), answer.headers
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", data, timeout=60) as response:
+        return response.read().decode(), response.headers
 
 
 def until(what, condition):
-    """Patroni has no events to wait for."""
-    began = time.monotonic()
-    while time.monotonic() - began < PATIENCE_S:
+    """Polls until the condition is true, and exits if that takes too long."""
+    started = time.monotonic()
+    while time.monotonic() - started < TIMEOUT_S:
         with contextlib.suppress(OSError, psycopg2.Error):
             if condition():
-                print(f"{what}: after {time.monotonic() - began:.1f} s", flush=True)
+                print(f"{what}: after {time.monotonic() - started:.1f} s", flush=True)
                 return
         time.sleep(0.2)
-    sys.exit(f"FAIL: {what}: not within {PATIENCE_S} s")
+    sys.exit(f"FAIL: {what}: timed out after {TIMEOUT_S} s")
 
 
 class Database:
-    """One Patroni and its PostgreSQL."""
+    """A Patroni process and the PostgreSQL server that it manages."""
 
     def __init__(self, name, work, ports, store_ports):
         self.name, self.path = name, os.path.join(work, name)
@@ -92,11 +95,11 @@ class Database:
             return cursor.fetchone()[0]
 
 
-def kill_a_worker(build, work, chance):
-    """Returns how many that were: one that is just being replaced is left alone."""
-    socket = os.path.join(work, "store", str(chance.randint(1, 3)), "admin.sock")
+def kill_a_worker(build, work, rng):
+    """Kills a random worker, unless it is being restarted. Returns the number of workers killed."""
+    socket = os.path.join(work, "store", str(rng.randint(1, 3)), "admin.sock")
     status = subprocess.check_output([os.path.join(build, "metastorectl"), "-S", socket, "--json", "status"])
-    worker = chance.choice(json.loads(status)["workers"])
+    worker = rng.choice(json.loads(status)["workers"])
     if worker["state"] != "running":
         return 0
     os.kill(worker["pid"], signal.SIGKILL)
@@ -113,19 +116,19 @@ def run(build, seconds, work, stack):
             [os.path.join(build, "metastore"), "--id", str(number), "--cluster", peers, "--port", str(port),
              "--data-dir", os.path.join(work, "store")], stderr=log))
         stack.callback(node.terminate)
-    until("the store is ready", lambda: all(ask(port, "/readyz") for port in store))
+    until("the store is ready", lambda: all(request(port, "/readyz") for port in store))
     databases = {}
     for name in "abc":
         databases[name] = Database(name, work, ports, store)
         stack.callback(databases[name].kill)
 
     def primary():
-        return databases[ask(store[0], "/service/test/leader")[0]]
+        return databases[request(store[0], "/service/test/leader")[0]]
 
     until("bootstrap", lambda: primary().replicas() == 2)
     first = primary()
     second = next(database for database in databases.values() if database is not first)
-    until("switchover accepted", lambda: ask(first.api, "/switchover", {"leader": first.name, "candidate": second.name}))
+    until("switchover accepted", lambda: request(first.api, "/switchover", {"leader": first.name, "candidate": second.name}))
     until("switchover", lambda: primary() is second and second.replicas() == 2)
     second.kill()
     until("failover", lambda: primary() is not second and primary().replicas() == 1)
@@ -134,18 +137,18 @@ def run(build, seconds, work, stack):
 
     seed = int(os.environ.get("MS_SEED", random.getrandbits(63)))
     print(f"killing workers for {seconds} s, MS_SEED={seed}", flush=True)
-    chance, kills, end = random.Random(seed), 0, time.monotonic() + seconds
-    elected = ask(store[0], "/service/test/leader")[1]["ETag"]
+    rng, kills, end = random.Random(seed), 0, time.monotonic() + seconds
+    elected = request(store[0], "/service/test/leader")[1]["ETag"]
     # A demotion, however short, would end this connection.
     with primary().connect() as connection, connection.cursor() as cursor:
         cursor.execute("create table kills (number int)")
         while time.monotonic() < end:
-            kills += kill_a_worker(build, work, chance)
+            kills += kill_a_worker(build, work, rng)
             cursor.execute("insert into kills values (%s)", [kills])
-            time.sleep(chance.uniform(0.1, 0.9))
-    if ask(store[0], "/service/test/leader")[1]["ETag"] != elected:
-        sys.exit("FAIL: the primary has lost its key meanwhile")
-    print(f"{kills} workers were killed: the primary stayed, and took writes throughout")
+            time.sleep(rng.uniform(0.1, 0.9))
+    if request(store[0], "/service/test/leader")[1]["ETag"] != elected:
+        sys.exit("FAIL: the primary lost its leader key while workers were being killed")
+    print(f"{kills} workers were killed: the primary did not change, and accepted all writes")
 
 
 def main():
@@ -159,7 +162,7 @@ def main():
         subprocess.run(["tail", "-n", "25", *glob.glob(os.path.join(work, "*.log"))], check=False)
         raise
     finally:
-        shutil.rmtree(work, ignore_errors=True)  # PostgreSQL's last processes may still remove their files
+        shutil.rmtree(work, ignore_errors=True)  # PostgreSQL may still be deleting its own files
 
 
 if __name__ == "__main__":

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
-"""What Debian's clients in Python are answered, over gRPC and over JSON: python_clients.py PORT
+"""Calls the server with Debian's Python etcd clients, over gRPC and JSON, and prints the results.
 
-For compare_with_etcd.sh. Debian's own interpreter is the one that finds them."""
+Usage: python_clients.py PORT
+
+This is a client for compare_with_etcd.sh. It uses /usr/bin/python3, which finds Debian's packages.
+"""
 import itertools
 import sys
 
@@ -20,7 +23,7 @@ def show(what, call):
         print(what, call())
     except grpc.RpcError as error:
         print(what, error.code(), error.details())
-    except Exception as error:  # whatever it is, both servers have to cause it
+    except Exception as error:  # both servers must cause the same exception
         print(what, type(error).__name__, error)
 
 
@@ -52,7 +55,7 @@ def over_grpc(port):
     lease = client.lease(600, lease_id=77)
     show("lease", lambda: (lease.id, lease.granted_ttl, client.put("/l", "1", lease).header.revision))
     show("same lease", lambda: client.lease(600, lease_id=77))
-    show("refresh", lambda: [answer.TTL for answer in lease.refresh()])
+    show("refresh", lambda: [response.TTL for response in lease.refresh()])
     show("keys", lambda: lease.keys)
     show("revoke", lambda: (lease.revoke(), client.get("/l")))
     show("gone", lambda: client.get_lease_info(77).TTL)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every example against a node of its own, in each language that is installed: run.sh BUILD
+# Runs every example against a temporary node, in each installed language. Usage: run.sh BUILD
 set -u
 build=$(realpath "$1")
 cd "$(dirname "$0")" || exit 2
@@ -13,7 +13,7 @@ fail() {
     exit 1
 }
 
-# Starts a program; $pid ends it and its children, and expect reads what it prints.
+# Starts a program in the background. Killing $pid stops it and its children. expect() reads its output.
 start() {
     exec {output}< <(exec timeout 120 "$@")
     pid=$!
@@ -24,7 +24,7 @@ expect() {
     while read -r -u "$output" line; do
         [ "$line" != "$1" ] || return 0
     done
-    fail "no line \"$1\""
+    fail "the output has no line \"$1\""
 }
 
 try_register() {
@@ -38,12 +38,12 @@ try_register() {
 
 try_elect() {
     start "$1" anna
-    expect "anna leads"
+    expect "anna is the leader"
     local anna=$pid
     start "$1" ben
-    ! read -r -t 1 -u "$output" line || fail "while anna leads: $line"
+    ! read -r -t 1 -u "$output" line || fail "unexpected output while anna is the leader: $line"
     kill "$anna"
-    expect "ben leads"
+    expect "ben is the leader"
 }
 
 try_config() {
@@ -54,10 +54,10 @@ try_config() {
     expect new
 }
 
-# Two at a time would find the directory there.
+# If two commands held the lock at once, the second mkdir would fail.
 try_lock() {
     seq 3 | xargs -P 3 -I % timeout 120 "$1" sh -c 'mkdir "$0" && sleep 0.2 && rmdir "$0" && echo % >>"$0.ran"' "$work/$language"
-    [ "$(wc -l <"$work/$language.ran")" = 3 ] || fail "not every command had the lock to itself"
+    [ "$(wc -l <"$work/$language.ran")" = 3 ] || fail "the lock was not exclusive"
 }
 
 declare -A programs=([shell]=shell/%.sh)
@@ -92,4 +92,4 @@ done
 for try in "${tries[@]}"; do
     wait "$try" || exit 1
 done
-echo "${#tries[@]} examples work: ${!programs[*]}"
+echo "${#tries[@]} examples passed: ${!programs[*]}"

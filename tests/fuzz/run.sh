@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs each fuzz target for some seconds on its corpus: run.sh SECONDS WORKDIR TARGET...
-# New inputs stay in WORKDIR; a crashing one is printed with the command that replays it.
+# Runs each fuzz target on its corpus. Usage: run.sh SECONDS WORKDIR TARGET...
+# New inputs are kept in WORKDIR. For a crash, the script prints the command that reproduces it.
 set -eu
 seconds=$1
 work=$2
@@ -17,10 +17,10 @@ for target in "$@"; do
     if "$target" -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
         -artifact_prefix="$work/crashes/$name-" "$corpus" $seeds >"$log" 2>&1; then
         runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$log")
-        echo "fuzz $name: ${runs:-?} runs in $seconds s, no finding"
+        echo "fuzz $name: ${runs:-?} runs in $seconds s, no failures"
     else
         failed=1
-        echo "fuzz $name: FINDING"
+        echo "fuzz $name: FAILED"
         grep -E 'ERROR|SUMMARY|Test unit written' "$log" || tail -5 "$log"
         echo "replay: $target $work/crashes/$name-..."
     fi

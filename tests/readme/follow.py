@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Types the commands of a page's `console` blocks as the user of a root directory: follow.py PAGE ROOT
+"""Runs the commands in the `console` blocks of a Markdown page. Usage: follow.py PAGE ROOT
 
-Each must succeed, and print the lines that stand below it, in their order; `...` stands for anything. One with no
-lines below it must print nothing. `make run` stays, as in a terminal of its own.
+The commands run as an ordinary user in the chroot ROOT. Each command must succeed and print the
+lines shown below it, in that order. `...` matches any text. A command with no lines below it must
+print nothing. `make run` keeps running in the background, as if in a second terminal.
 """
 import re
 import signal
@@ -10,7 +11,7 @@ import subprocess
 import sys
 import time
 
-PATIENCE_S = 900
+TIMEOUT_S = 900
 
 
 def commands(page):
@@ -20,49 +21,49 @@ def commands(page):
             yield command, shown
 
 
-def begin(root, command):
-    return subprocess.Popen(["chroot", "--userspec=stranger:stranger", root, "bash", "-c", command],
-                            env={"PATH": "/usr/bin:/usr/sbin", "HOME": "/home/stranger"}, text=True,
+def spawn(root, command):
+    return subprocess.Popen(["chroot", "--userspec=tester:tester", root, "bash", "-c", command],
+                            env={"PATH": "/usr/bin:/usr/sbin", "HOME": "/home/tester"}, text=True,
                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
 
-def expect(process, wanted):
-    pattern = re.escape(" ".join(wanted.split())).replace(re.escape("..."), ".*")
+def expect(process, expected):
+    pattern = re.escape(" ".join(expected.split())).replace(re.escape("..."), ".*")
     passed = []
     for line in process.stdout:
         if re.fullmatch(pattern, " ".join(line.split())):
             print(line.rstrip()[:120], flush=True)
             return
         passed.append(line)
-    sys.exit("".join(passed[-30:]) + f"FAIL: no line like: {wanted}")
+    sys.exit("".join(passed[-30:]) + f"FAIL: no output line matches: {expected}")
 
 
 def finish(process, may_print):
     rest, _ = process.communicate()
     if process.returncode != 0 or (rest and not may_print):
-        sys.exit(f"{rest}FAIL: {process.args[-1]}: exit status {process.returncode}, and the output above")
+        sys.exit(f"{rest}FAIL: {process.args[-1]}: exit status {process.returncode}, with the output shown above")
 
 
 def main():
     path, root = sys.argv[1:]
-    signal.alarm(PATIENCE_S)
-    began = time.monotonic()
-    finish(begin(root, "git clone /metastore.bundle ~/metastore"), True)
-    staying, answered = [], []
+    signal.alarm(TIMEOUT_S)
+    started = time.monotonic()
+    finish(spawn(root, "git clone /metastore.bundle ~/metastore"), True)
+    background, finished_s = [], []
     with open(path, encoding="utf-8") as page:
         for command, shown in commands(page.read()):
             print("$", command, flush=True)
-            process = begin(root, f"cd ~/metastore && {command}")
-            for wanted in shown:
-                expect(process, wanted)
+            process = spawn(root, f"cd ~/metastore && {command}")
+            for expected in shown:
+                expect(process, expected)
             if command == "make run":
-                staying.append(process)
+                background.append(process)
             else:
                 finish(process, bool(shown))
-                answered.append(time.monotonic() - began)
-    for process in staying:
+                finished_s.append(time.monotonic() - started)
+    for process in background:
         finish(process, True)
-    print(f"{path} holds: the first answer {answered[0]:.0f} s after the clone, the last after {answered[-1]:.0f} s")
+    print(f"{path} passed: the first command finished {finished_s[0]:.0f} s after the clone, the last after {finished_s[-1]:.0f} s")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Follows README.md as a new user of a fresh Debian 12, in a clone of what is committed: run.sh BUILD
-# It needs the ports that the README names. The untouched Debian is kept in BUILD; MIRROR says where it comes from.
+# Runs the commands of README.md as a new user of a minimal Debian 12. Usage: run.sh BUILD
+#
+# The test uses a clone of HEAD, and needs the ports that README.md uses. The Debian base system is
+# cached in BUILD. MIRROR selects the Debian mirror.
 set -euo pipefail
-fresh=$1/readme/debian.tar
+base=$1/readme/debian.tar
 
 if [ $$ -ne 1 ]; then
     if ! unshare --mount --pid --fork true 2>/dev/null; then
@@ -12,21 +14,21 @@ if [ $$ -ne 1 ]; then
     deploy/install-deps.sh debootstrap git python3
     root=$(mktemp -d)
     trap 'rm -rf --one-file-system "$root"' EXIT
-    # Mounts and processes end with the namespaces.
+    # The namespaces ensure that no mount or process outlives the test.
     unshare --mount --pid --kill-child "$0" "$1" "$root"
     exit
 fi
 
 root=$2
 chmod 755 "$root"
-if [ -e "$fresh" ]; then
-    tar -C "$root" -xf "$fresh"
+if [ -e "$base" ]; then
+    tar -C "$root" -xf "$base"
 else
-    echo "making a fresh Debian 12, which takes some minutes"
+    echo "creating a Debian 12 base system; this takes a few minutes"
     debootstrap --variant=minbase bookworm "$root" ${MIRROR:+"$MIRROR"} >/dev/null
-    mkdir -p "${fresh%/*}"
-    tar -C "$root" --one-file-system -cf "$fresh.new" .
-    mv "$fresh.new" "$fresh"
+    mkdir -p "${base%/*}"
+    tar -C "$root" --one-file-system -cf "$base.new" .
+    mv "$base.new" "$base"
 fi
 cp /etc/hosts /etc/resolv.conf "$root/etc"
 apt-config dump Acquire::http >"$root/etc/apt/apt.conf.d/proxy"
@@ -34,11 +36,11 @@ mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
 mount -t tmpfs tmpfs "$root/dev/shm"
 git bundle create --quiet "$root/metastore.bundle" HEAD
-echo "giving it a user, with sudo, git, make and curl"
+echo "adding a user, and installing sudo, git, make and curl"
 env -i PATH=/usr/sbin:/usr/bin chroot "$root" sh -ec '
     apt-get -qq update
     DEBIAN_FRONTEND=noninteractive apt-get -qq install -y sudo git make curl
-    useradd --create-home stranger
-    echo no-progress-meter >/home/stranger/.curlrc # as on a terminal
-    echo "stranger ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/stranger' >/dev/null
+    useradd --create-home tester
+    echo no-progress-meter >/home/tester/.curlrc # curl prints no progress meter on a terminal
+    echo "tester ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/tester' >/dev/null
 tests/readme/follow.py README.md "$root"

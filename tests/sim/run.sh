@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs the simulation on all cores, each with its share of the seeds:  run.sh PROGRAM [OPTION]...
-# The first line is the seed that all follow from; MS_SEED replays it. The first failure ends it.
+# Runs the simulation on all cores, dividing the seeds among them. Usage: run.sh PROGRAM [OPTION]...
+# The first line of output is the base seed. Set MS_SEED to that value to repeat the run.
+# The first failure stops all processes.
 set -u
 program=$1
 shift
 seed=${MS_SEED:-$(od -An -N6 -tu8 /dev/urandom | tr -d ' ')}
-shares=$(nproc)
+shards=$(nproc)
 output=$(mktemp -d)
 pids=()
 finish() {
@@ -16,8 +17,8 @@ finish() {
 }
 trap finish EXIT
 echo "sim: MS_SEED=$seed"
-for ((i = 1; i <= shares; i++)); do
-    MS_SEED=$seed "$program" --shard "$i/$shares" "$@" >"$output/$i" 2>&1 &
+for ((i = 1; i <= shards; i++)); do
+    MS_SEED=$seed "$program" --shard "$i/$shards" "$@" >"$output/$i" 2>&1 &
     pids[i]=$!
 done
 while [ ${#pids[@]} -gt 0 ]; do
@@ -32,8 +33,8 @@ while [ ${#pids[@]} -gt 0 ]; do
         fi
     done
 done
-for ((i = 1; i <= shares; i++)); do
+for ((i = 1; i <= shards; i++)); do
     tail -n +2 "$output/$i"
 done
-awk '/ seeds, no invariant broken$/ { seeds += $1 } END { print seeds " seeds in all, no invariant broken" }' \
+awk '/ seeds, no invariant broken$/ { seeds += $1 } END { print seeds " seeds in total, no invariant broken" }' \
     "$output"/*

@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""Configuration that reloads itself: config.py KEY. The watch begins before the first read, so that no
-change falls in between."""
+"""Configuration reloading. Usage: config.py KEY
+
+The watch starts before the first read, so that no change is missed.
+"""
 import sys
 
 from store import client

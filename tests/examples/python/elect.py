@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Leader election: elect.py NAME. Creating the key wins it, for as long as its lease is renewed."""
+"""Leader election. Usage: elect.py NAME
+
+The candidate that creates the key is the leader for as long as it renews the key's lease.
+"""
 import sys
 import time
 
@@ -11,7 +14,7 @@ changes, stop_watching = client.watch(KEY)
 while not client.create(KEY, name, lease := client.lease(ttl=3)):
     next(changes)
 stop_watching()
-print(name, "leads", flush=True)
+print(name, "is the leader", flush=True)
 while lease.refresh() > 0:
     time.sleep(1)
-sys.exit(f"{name} leads no more")
+sys.exit(f"{name} lost leadership")

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""A lock: lock.py COMMAND... The command has a minute, and the lock a little longer."""
+"""Distributed lock. Usage: lock.py COMMAND...
+
+The lock is not renewed, so the command's timeout is shorter than the lock's TTL.
+"""
 import subprocess
 import sys
 

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Service discovery: register.py NAME ADDRESS. The key goes three seconds after this program does."""
+"""Service discovery. Usage: register.py NAME ADDRESS
+
+The key is attached to a lease, so it expires shortly after this program exits.
+"""
 import sys
 import time
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Configuration that reloads itself: config.sh KEY. The watch begins before the first read, so that no
-# change falls in between.
+# Configuration reloading. Usage: config.sh KEY
+# The watch starts before the first read, so that no change is missed.
 url=http://${STORE:-127.0.0.1:9121}$1
 while :; do
     curl -fsSN "$url?watch=true" | while read -r line; do
@@ -8,5 +8,5 @@ while :; do
         ": watching"* | "event: put") curl -fs -w '\n' "$url" ;;
         esac
     done
-    sleep 1 # the node is away
+    sleep 1 # the node is unreachable, so wait before reconnecting
 done

@@ -1,5 +1,7 @@
 #!/bin/sh
-# A lock: lock.sh COMMAND... The command has a minute; `metastorectl lock` renews its lock instead.
+# Distributed lock. Usage: lock.sh COMMAND...
+# The lock is not renewed, so the command's timeout is shorter than the lock's TTL. For commands
+# that run longer, use `metastorectl lock`.
 url=http://${STORE:-127.0.0.1:9121}/locks/shell
 until etag=$(curl -fs -X PUT -d "$$" -H 'If-None-Match: *' -w '%header{etag}' "$url?ttl=70"); do
     sleep 0.2

@@ -71,17 +71,17 @@ passes_unchanged() {
     ) 9>"$key.lock"
 }
 
-# Builds and runs one mutation. Writes one line to its verdict file: state invariant seed seconds.
-examine() {
-    local name=$1 dir=$work/$1 file object program_objects=() began status last state own
+# Builds and runs one mutation. Writes one line to its result file: state, invariant, seed, seconds.
+run_mutation() {
+    local name=$1 dir=$work/$1 file object program_objects=() started elapsed status last state test_args
     mkdir -p "$dir"
-    own="$args $(sed -n 's/^@@ //p' "$from/$name.mutation")"
+    test_args="$args $(sed -n 's/^@@ //p' "$from/$name.mutation")"
     if ! file=$(mutate "$from/$name.mutation" "$dir/mutated.c"); then
-        echo "stale - - 0" >"$dir/verdict"
+        echo "stale - - 0" >"$dir/result"
         return
     fi
     if ! $cc -c -o "$dir/mutated.o" "$dir/mutated.c" >"$dir/output" 2>&1; then
-        echo "uncompilable - - 0" >"$dir/verdict"
+        echo "uncompilable - - 0" >"$dir/result"
         return
     fi
     program_objects=("$dir/mutated.o")
@@ -93,24 +93,24 @@ examine() {
     done
     # shellcheck disable=SC2086
     if ! $link -o "$dir/sim" "${program_objects[@]}" $libs >"$dir/output" 2>&1; then
-        echo "unlinkable - - 0" >"$dir/verdict"
+        echo "unlinkable - - 0" >"$dir/result"
         return
     fi
-    began=$(date +%s%N)
+    started=$(date +%s%N)
     # shellcheck disable=SC2086
-    TMPDIR=$dir MS_SEED=$first timeout -k 5 "$timeout" "$dir/sim" $own --seeds "$seeds" >"$dir/output" 2>&1
+    TMPDIR=$dir MS_SEED=$first timeout -k 5 "$timeout" "$dir/sim" $test_args --seeds "$seeds" >"$dir/output" 2>&1
     status=$?
     last=$(grep -a '^invariant=' "$dir/output" | tail -n 1)
-    began=$((($(date +%s%N) - began) / 100000000))
+    elapsed=$((($(date +%s%N) - started) / 100000000)) # in tenths of a second
     if [ $status -eq 1 ] && [ -n "$last" ]; then
         last=${last#invariant=}
         state=caught
-        passes_unchanged "$own" "${last##*seed=}" || state=always
-        echo "$state ${last%% *} ${last##*seed=} $((began / 10)).$((began % 10))" >"$dir/verdict"
+        passes_unchanged "$test_args" "${last##*seed=}" || state=always
+        echo "$state ${last%% *} ${last##*seed=} $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
     elif [ $status -eq 0 ] || [ $status -eq 124 ]; then
-        echo "missed - - $((began / 10)).$((began % 10))" >"$dir/verdict"
+        echo "missed - - $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
     else
-        echo "unexpected status-$status - $((began / 10)).$((began % 10))" >"$dir/verdict"
+        echo "unexpected status-$status - $((elapsed / 10)).$((elapsed % 10))" >"$dir/result"
     fi
 }
 
@@ -135,14 +135,14 @@ for name in "${names[@]}"; do
     while [ "$(jobs -rp | wc -l)" -ge "$jobs_max" ]; do
         wait -n
     done
-    examine "$name" &
+    run_mutation "$name" &
 done
 wait
 
 failures=0
 printf '%-36s %-28s %-20s %8s\n' mutation "invariant broken" seed seconds
 for name in "${names[@]}"; do
-    read -r state invariant seed seconds <"$work/$name/verdict"
+    read -r state invariant seed seconds <"$work/$name/result"
     if [ "$state" = caught ]; then
         printf '%-36s %-28s %-20s %8s\n' "$name" "$invariant" "$seed" "$seconds"
         continue

@@ -1,4 +1,6 @@
-// Configuration that reloads itself: config KEY. The watch goes on from the revision of the read.
+// Configuration reloading. Usage: config KEY
+//
+// The watch starts right after the revision of the read, so that no change is missed.
 package main
 
 import (
@@ -12,7 +14,7 @@ import (
 
 func main() {
 	client, key := store.Client(), os.Args[1]
-	for { // a watch ends when the history that it needs was compacted
+	for { // start over if the watch is canceled because its revision was compacted
 		now, err := client.Get(context.Background(), key)
 		store.Check(err)
 		for _, kv := range now.Kvs {

@@ -1,4 +1,6 @@
-// Leader election: elect NAME. Candidates stand in line, and the first one leads while its session lasts.
+// Leader election. Usage: elect NAME
+//
+// Candidates wait in a queue. The first one is the leader until its session ends.
 package main
 
 import (
@@ -14,7 +16,7 @@ import (
 func main() {
 	name, session := os.Args[1], store.Session(3)
 	store.Check(concurrency.NewElection(session, "/elections/go").Campaign(context.Background(), name))
-	fmt.Println(name, "leads")
+	fmt.Println(name, "is the leader")
 	<-session.Done()
-	log.Fatalln(name, "leads no more")
+	log.Fatalln(name, "lost leadership")
 }

@@ -1,4 +1,6 @@
-// A lock: lock COMMAND... The command is killed if the lock is lost.
+// Distributed lock. Usage: lock COMMAND...
+//
+// The command is killed if the lock is lost.
 package main
 
 import (
@@ -21,6 +23,6 @@ func main() {
 	command := exec.CommandContext(held, os.Args[1], os.Args[2:]...)
 	command.Stdin, command.Stdout, command.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := command.Run()
-	store.Check(session.Close()) // the lock goes with the lease
+	store.Check(session.Close()) // revoking the lease releases the lock
 	store.Check(err)
 }

@@ -1,4 +1,6 @@
-// Service discovery: register NAME ADDRESS. The key goes three seconds after this program does.
+// Service discovery. Usage: register NAME ADDRESS
+//
+// The key is attached to a lease, so it expires shortly after this program exits.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package store has what the examples share.
+// Package store contains helpers that the examples share.
 package store
 
 import (
@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/clientv3/concurrency"
 )
 
-// Check ends the program if there is an error.
+// Check exits the program if err is not nil.
 func Check(err error) {
 	if err != nil {
 		log.Fatal(err)
@@ -27,7 +27,7 @@ func Client() *clientv3.Client {
 	return client
 }
 
-// Session is a lease of so many seconds, renewed for as long as the program runs.
+// Session returns a session whose lease has a TTL of ttl seconds and is renewed automatically.
 func Session(ttl int) *concurrency.Session {
 	session, err := concurrency.NewSession(Client(), concurrency.WithTTL(ttl))
 	Check(err)
