@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# What people do first, with the files that they do it with: setup.sh BUILD
-#  - an installation on top of another one leaves the operator's configuration alone
-#  - a node that listens to a name is reached at all its addresses
-#  - a member whose name means loopback to itself says so
-#  - a local cluster does not take somebody else's node for one of its own
+# Tests the installation and first-start scenarios. Usage: setup.sh BUILD
+#  - Reinstalling does not overwrite the operator's configuration.
+#  - A node that listens on a host name accepts connections on all of that name's addresses.
+#  - A member logs a warning if its own peer host name resolves to a loopback address.
+#  - local-cluster.sh does not mistake an unrelated server on the same port for its own node.
 set -euo pipefail
 build=$(realpath "$1")
 dir=$(mktemp -d)
@@ -16,18 +16,19 @@ fail() {
 install() { ${MAKE:-make} --silent --no-print-directory BUILD="$build" DESTDIR="$dir/root" install; }
 ini=$dir/root/etc/metastore/metastore.ini
 install
-cmp deploy/metastore.ini "$ini" || fail "the first installation brings the sample"
+cmp deploy/metastore.ini "$ini" || fail "the first installation did not install the sample configuration"
 echo "id = 3" >"$ini"
 install
-[ "$(cat "$ini")" = "id = 3" ] || fail "the second installation has overwritten $ini"
+[ "$(cat "$ini")" = "id = 3" ] || fail "the second installation overwrote $ini"
 
-# The cluster's ports are fixed, so it gets a network of its own; and /etc/hosts is as on most machines.
+# The local cluster uses fixed ports, so the remaining tests run in their own network namespace.
+# They also get an /etc/hosts like Debian's default.
 unshare -nm true 2>/dev/null || {
     echo "SKIP: needs root and network namespaces"
     exit 0
 }
 export build dir
-unshare -nm bash -euo pipefail <<'ALONE'
+unshare -nm bash -euo pipefail <<'NAMESPACE'
     ip link set lo up
     printf '%s\n' '::1 localhost' '127.0.0.1 localhost' '127.0.1.1 thishost' >"$dir/hosts"
     mount --bind "$dir/hosts" /etc/hosts
@@ -43,9 +44,9 @@ unshare -nm bash -euo pipefail <<'ALONE'
     [ ! -s /proc/net/if_inet6 ] || curl -fsS -o "$dir/ready" 'http://[::1]:9121/readyz'
     grep -q "other machines cannot reach this member" "$dir/other.log"
     if METASTORE=$build/metastore deploy/local-cluster.sh start 1 --data-dir "$dir/a cluster" \
-        -- --memory-dir "$dir" >"$dir/said" 2>&1; then
-        echo "setup: the port of node 1 is in use, and yet it is said to run" >&2
+        -- --memory-dir "$dir" >"$dir/output" 2>&1; then
+        echo "setup: local-cluster.sh reported success although the port of node 1 is in use" >&2
         exit 1
     fi
-    grep -q "port 9121: Address already in use" "$dir/said" || { cat "$dir/said" >&2; exit 1; }
-ALONE
+    grep -q "port 9121: Address already in use" "$dir/output" || { cat "$dir/output" >&2; exit 1; }
+NAMESPACE

@@ -1,8 +1,8 @@
-"""export, import, and the move from a store that is in use."""
+"""Tests of export, import, and live migration from another store."""
 import os
 import signal
 
-from fixture import CONDITION, CTL, FAILED, PATIENCE_S, USAGE, NodeCase, as_export, needs_etcd
+from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd
 from proxy import proxy
 
 
@@ -13,7 +13,7 @@ class Copies(NodeCase):
 
     def await_equal(self, mirror, revision):
         while not (line := mirror.line()).startswith("state equal") or not line.endswith(f"revision {revision}"):
-            self.assertTrue(line, "it has ended")
+            self.assertTrue(line, "the import exited early")
 
     def test_an_export_can_be_imported(self):
         self.fill(self.node.url)
@@ -22,16 +22,16 @@ class Copies(NodeCase):
         self.assertEqual(self.ctl("import", "file"), "imported 301\n")
         self.assertEqual(self.content(), self.content("-e", self.node.url))
 
-    def test_the_last_line_of_a_key_counts_and_a_wrong_one_is_named(self):
+    def test_import_keeps_the_last_value_of_a_key_and_reports_invalid_lines(self):
         self.ctl("import", stdin=as_export([("k", "1"), ("k", "2")]).strip())
         self.assertEqual(self.raw("get", "k"), "2")
-        for wrong in ['{"key":"k","val', "[]", '{"key":"k"}', '{"key":"","value":""}', '{"key":"k","value":1}',
+        for invalid in ['{"key":"k","val', "[]", '{"key":"k"}', '{"key":"","value":""}', '{"key":"k","value":1}',
                       '{"key_base64":"!","value":""}', '{"key":"k","value":"","lease":"1f"}']:
-            self.ctl("import", stdin="\n" + wrong, status=FAILED)
-            self.assertIn("line 2", self.said)
+            self.ctl("import", stdin="\n" + invalid, status=FAILED)
+            self.assertIn("line 2", self.stderr)
         self.ctl("import", "nowhere", status=FAILED)
 
-    def test_a_hundred_thousand_keys_are_listed_as_of_one_revision(self):
+    def test_large_listing_is_consistent_at_one_revision(self):
         keys = [f"/{n:06}" for n in range(100_000)]
         with open(f"{self.dir}/file", "w") as file:
             file.write(as_export((key, "") for key in keys))
@@ -39,15 +39,15 @@ class Copies(NodeCase):
         listing = self.spawn(CTL, "list", "-oraw")
         first = listing.line()
         self.ctl("del", keys[-1])
-        self.assertTrue([first, *listing.communicate(timeout=PATIENCE_S)[0].decode().split()] == keys)
+        self.assertTrue([first, *listing.communicate(timeout=TIMEOUT_S)[0].decode().split()] == keys)
 
     @needs_etcd
-    def test_the_move_from_an_etcd_with_users(self):
+    def test_live_migration_from_etcd_with_authentication(self):
         etcd = self.start_etcd()
         self.fill(etcd)
         for line in ["user add root:secret", "auth enable"]:
             self.execute("etcdctl", "--endpoints", etcd, *line.split())
-        self.ctl("import", "--from", etcd, "--from-user=root:wrong", status=FAILED)
+        self.ctl("import", "--from", etcd, "--from-user=root:invalid", status=FAILED)
         mirror = self.spawn(CTL, "import", "--from", etcd, METASTORE_FROM_USER="root:secret")
         self.assertEqual(mirror.line(), "state copied, keys 301, revision 5")
         source = ("-e", etcd, "--user=root:secret")
@@ -64,18 +64,18 @@ class Copies(NodeCase):
         self.assertEqual(mirror.status(), 0)
         self.assertIn(b"state verified, keys 5, revision 9", mirror.stdout.read())
 
-    def test_only_replace_touches_what_is_there_and_a_lost_write_is_made_up_for(self):
+    def test_only_replace_overwrites_existing_keys_and_a_lost_write_is_retried(self):
         self.fill(self.node.url)
-        words = ("import", "--from", self.node.url, "--from-prefix=/k/", "--once")
-        self.ctl(*words, "--replace", status=USAGE)
+        args = ("import", "--from", self.node.url, "--from-prefix=/k/", "--once")
+        self.ctl(*args, "--replace", status=USAGE)
         target, = self.start_cluster(1)
         self.ctl("import", stdin=as_export([("/k/1", "other"), ("/k/extra", ""), ("/outside", "")]))
-        self.ctl(*words, status=CONDITION)
+        self.ctl(*args, status=CONDITION)
         with proxy(target, False, None) as url:
-            self.assertEqual(self.raw(*words, "--replace", "-e", url), "verified")
+            self.assertEqual(self.raw(*args, "--replace", "-e", url), "verified")
         self.assertEqual(self.content(), self.content("/k/", "-e", self.node.url) + [{"key": "/outside", "value": ""}])
 
-    def test_a_write_to_the_target_is_found_and_left_alone(self):
+    def test_foreign_write_to_the_target_is_detected_and_preserved(self):
         self.fill(self.node.url)
         self.start_cluster(1)
         mirror = self.spawn(CTL, "import", "--from", self.node.url, "--from-prefix=/k/")

@@ -1,26 +1,26 @@
-"""The way to a node: TLS, and nodes that are dead, hang, have no leader or lose an answer."""
-from fixture import CONDITION, CTL, NOBODY, UNAVAILABLE, UNKNOWN, Case, until
+"""Tests of connecting to nodes: TLS, dead or hung nodes, loss of the leader, and lost responses."""
+from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, until
 from proxy import proxy
 
 
 class Endpoints(Case):
-    def test_a_write_is_repeated_only_when_it_was_certainly_refused(self):
+    def test_write_is_retried_only_after_a_definite_rejection(self):
         node, = self.start_cluster(1)
-        for version, (carries_out, answer, status) in enumerate([
+        for version, (forward, response, status) in enumerate([
             (True, None, UNKNOWN),
             (True, b'{"code":14,"message":"etcdserver: request timed out"}', UNKNOWN),
             (True, b"<h1>Bad gateway</h1>", UNKNOWN),
             (False, b'{"code":14,"message":"etcdserver: no leader"}', 0),
         ], 1):
-            with proxy(node, carries_out, answer) as url:
-                self.ctl("put", "k", "v", "-e", f"{NOBODY},{url},{node.url}", status=status)
+            with proxy(node, forward, response) as url:
+                self.ctl("put", "k", "v", "-e", f"{DEAD_URL},{url},{node.url}", status=status)
             self.assertEqual(self.json("get", "k")[0]["version"], version)
 
-    def test_a_lock_is_taken_although_the_answer_is_lost(self):
+    def test_lock_is_acquired_despite_a_lost_response(self):
         with proxy(self.start_cluster(1)[0], True, None) as url:
             self.assertEqual(self.raw("lock", "name", "-e", url, "--", "printenv", "METASTORECTL_REVISION"), "2")
 
-    def test_watch_and_lock_outlive_their_node_and_the_last_node_only_reads(self):
+    def test_watch_and_lock_fail_over_and_a_minority_serves_only_local_reads(self):
         nodes = self.start_cluster(3)
         self.ctl("put", "k", "1")
         watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw")
@@ -37,10 +37,10 @@ class Endpoints(Case):
         self.kill(nodes[1])
         until(lambda: not self.json("-S", nodes[2].socket, "status")[0]["node"]["leader"])
         self.ctl("put", "k", "3", "--timeout=1", status=UNAVAILABLE)
-        self.assertIn("no leader", self.said)
+        self.assertIn("no leader", self.stderr)
         self.assertEqual(self.raw("get", "k", "--local"), "2")
 
-    def test_a_node_that_hangs_is_passed_over(self):
+    def test_hung_node_is_skipped(self):
         nodes = self.start_cluster(3)
         self.ctl("put", "k", "1", "-e", nodes[0].url)
         watch = self.spawn(CTL, "watch", "k", "--since=1", "-oraw", "--timeout=2")
@@ -49,18 +49,18 @@ class Endpoints(Case):
         self.assertEqual(self.raw("put", "k", "2"), "3")
         self.assertEqual(watch.line(), "2")
 
-    def test_both_sides_of_tls_are_checked(self):
+    def test_server_and_client_certificates_are_verified(self):
         for name in ("node", "user"):
             self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
                          "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{name}.key", "-out", f"{name}.pem")
         node, = self.start_cluster(1, f"--tls-cert={self.dir}/node.pem", f"--tls-key={self.dir}/node.key",
                                    f"--tls-client-ca={self.dir}/user.pem")
         self.ctl("get", "k", status=UNAVAILABLE)
-        self.assertIn("--cacert", self.said)
+        self.assertIn("--cacert", self.stderr)
         self.ctl("put", "k", "v", "--cacert=node.pem", status=UNAVAILABLE)
         self.ctl("put", "k", "v", "--cacert=node.pem", "--cert=user.pem", "--key=user.key")
         self.env.update(METASTORE_CACERT="node.pem", METASTORE_CERT="user.pem", METASTORE_KEY="user.key")
         self.assertEqual(self.raw("history", "k"), "v")
-        for wrong in ("--cacert=user.pem", "--endpoints=https://" + node.url.replace("127.0.0.1", "localhost")):
-            self.ctl("get", "k", wrong, status=UNAVAILABLE)
-            self.assertIn("certificate", self.said)
+        for invalid in ("--cacert=user.pem", "--endpoints=https://" + node.url.replace("127.0.0.1", "localhost")):
+            self.ctl("get", "k", invalid, status=UNAVAILABLE)
+            self.assertIn("certificate", self.stderr)

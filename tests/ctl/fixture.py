@@ -1,4 +1,4 @@
-"""What the tests of metastorectl share: servers on free ports, and the program with its exit status checked."""
+"""Fixtures for the metastorectl tests: start servers, run commands and check their exit status."""
 import contextlib
 import json
 import os
@@ -13,18 +13,18 @@ import time
 import unittest
 
 CTL, NODE = os.environ["MS_CTL"], os.environ["MS_BINARY"]
-PATIENCE_S = 60
+TIMEOUT_S = 60
 FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = range(1, 9)
-NOBODY = "http://127.0.0.1:1"
+DEAD_URL = "http://127.0.0.1:1"
 
 needs_etcd = unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd is not installed")
 
 
-def until(holds):
-    """For what sends no event."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not holds():
-        assert time.monotonic() < deadline, "waited in vain"
+def until(condition):
+    """Polls until the condition is true. Use it only when there is no event to wait for."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline, "timed out waiting for a condition"
         time.sleep(0.01)
 
 
@@ -39,12 +39,12 @@ def as_export(pairs):
 
 class Process(subprocess.Popen):
     def line(self):
-        """The next line that it prints; "" when all who could print have ended."""
-        assert select.select([self.stdout], [], [], PATIENCE_S)[0], f"{self.args} says nothing"
+        """Returns the next line of output, or "" when all processes have closed the output."""
+        assert select.select([self.stdout], [], [], TIMEOUT_S)[0], f"{self.args} printed no output in time"
         return self.stdout.readline().decode().strip()
 
     def status(self):
-        return self.wait(PATIENCE_S)
+        return self.wait(TIMEOUT_S)
 
     def stop(self):
         self.terminate()
@@ -55,41 +55,41 @@ class Case(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("METASTORE_")}
-        self.env.update(METASTORE_ENDPOINTS=NOBODY, METASTORE_TIMEOUT="30", TERM="xterm", NO_COLOR="")
+        self.env.update(METASTORE_ENDPOINTS=DEAD_URL, METASTORE_TIMEOUT="30", TERM="xterm", NO_COLOR="")
 
-    def spawn(self, *words, **env):
+    def spawn(self, *args, **env):
         log = self.enterContext(tempfile.TemporaryFile())
-        process = self.enterContext(Process(words, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        process = self.enterContext(Process(args, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                             stderr=log, env=self.env | env, cwd=self.dir))
         self.addCleanup(process.kill)
         return process
 
-    def start_server(self, *words):
-        """Returns when it tells the service manager that it is ready."""
+    def start_server(self, *args):
+        """Starts a server, and waits for its sd_notify readiness message."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.bind(tempfile.mkdtemp(dir=self.dir) + "/notify")
-            manager.settimeout(PATIENCE_S)
-            server = self.spawn(*words, NOTIFY_SOCKET=manager.getsockname())
+            manager.settimeout(TIMEOUT_S)
+            server = self.spawn(*args, NOTIFY_SOCKET=manager.getsockname())
             while b"READY=1" not in manager.recv(4096):
                 pass
         self.addCleanup(self.kill, server)
         return server
 
     def kill(self, server):
-        """Its workers share its output, so this returns when all are gone."""
+        """Kills a server, and waits until its workers have closed the standard output that they share."""
         server.kill()
         server.stdout.read()
 
     def start_cluster(self, size, *options):
-        """From now on the commands go there."""
-        ports, folder = free_ports(2 * size), tempfile.mkdtemp(dir=self.dir)
+        """Starts a cluster, and makes it the default endpoint of later commands."""
+        ports, directory = free_ports(2 * size), tempfile.mkdtemp(dir=self.dir)
         peers = ",".join(f"http://127.0.0.1:{port}" for port in ports[size:])
         nodes = []
         for number, port in enumerate(ports[:size], 1):
             node = self.start_server(NODE, f"--id={number}", f"--port={port}", f"--cluster={peers}",
-                                     f"--data-dir={folder}", f"--memory-dir={folder}", "--memory-limit=512M",
+                                     f"--data-dir={directory}", f"--memory-dir={directory}", "--memory-limit=512M",
                                      "--heartbeat-interval=20", "--election-timeout=200", *options)
-            node.url, node.socket = f"127.0.0.1:{port}", f"{folder}/{number}/admin.sock"
+            node.url, node.socket = f"127.0.0.1:{port}", f"{directory}/{number}/admin.sock"
             nodes.append(node)
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)
         return nodes
@@ -102,41 +102,45 @@ class Case(unittest.TestCase):
         return url
 
     def freeze(self, node):
-        """It accepts connections, and answers nothing."""
+        """Suspends a node, so that it accepts connections but never responds."""
         workers = self.json("-S", node.socket, "status")[0]["workers"]
         node.send_signal(signal.SIGSTOP)
         os.kill(next(worker["pid"] for worker in workers if worker["name"] == "apid"), signal.SIGSTOP)
 
-    def execute(self, *words, status=0, stdin="", **env):
-        """What it prints, bytes that are no UTF-8 as in file names. self.said is its standard error."""
-        done = subprocess.run(words, input=os.fsencode(stdin), capture_output=True, env=self.env | env,
-                              cwd=self.dir, timeout=PATIENCE_S)
-        self.said = os.fsdecode(done.stderr)
-        self.assertEqual(done.returncode, status, f"{str(words)[:200]}: {self.said}")
+    def execute(self, *args, status=0, stdin="", **env):
+        """Runs a command and returns its standard output. Stores its standard error in self.stderr.
+
+        Bytes that are not valid UTF-8 are decoded as by os.fsdecode().
+        """
+        done = subprocess.run(args, input=os.fsencode(stdin), capture_output=True, env=self.env | env,
+                              cwd=self.dir, timeout=TIMEOUT_S)
+        self.stderr = os.fsdecode(done.stderr)
+        self.assertEqual(done.returncode, status, f"{str(args)[:200]}: {self.stderr}")
         return os.fsdecode(done.stdout)
 
-    def ctl(self, *words, **options):
-        return self.execute(CTL, *words, **options)
+    def ctl(self, *args, **options):
+        return self.execute(CTL, *args, **options)
 
-    def raw(self, *words, **options):
-        return self.ctl("-oraw", *words, **options).strip()
+    def raw(self, *args, **options):
+        return self.ctl("-oraw", *args, **options).strip()
 
-    def json(self, *words, **options):
-        return [json.loads(line) for line in self.ctl("--json", *words, **options).split("\n")[:-1]]
+    def json(self, *args, **options):
+        return [json.loads(line) for line in self.ctl("--json", *args, **options).split("\n")[:-1]]
 
-    def content(self, *words):
-        """The store without its revisions."""
+    def content(self, *args):
+        """Returns the exported keys without their revisions and versions."""
         return [{name: value for name, value in key.items() if not name.endswith(("revision", "version"))}
-                for key in self.json("export", *words)]
+                for key in self.json("export", *args)]
 
-    def on_terminal(self, *words, **env):
+    def on_terminal(self, *args, **env):
         ours, theirs = pty.openpty()
         shown = b""
-        with subprocess.Popen((CTL, *words), stdout=theirs, stderr=theirs, env=self.env | env):
+        with subprocess.Popen((CTL, *args), stdout=theirs, stderr=theirs, env=self.env | env):
             os.close(theirs)
-            with open(ours, "rb", 0) as terminal, contextlib.suppress(OSError):  # that is how a terminal ends
-                while piece := terminal.read(65536):
-                    shown += piece
+            # Reading a pseudoterminal fails with EIO after the other side is closed.
+            with open(ours, "rb", 0) as terminal, contextlib.suppress(OSError):
+                while chunk := terminal.read(65536):
+                    shown += chunk
         return shown.decode()
 
 

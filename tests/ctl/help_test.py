@@ -1,25 +1,25 @@
-"""What needs no node: help, manual, completion, wrong usage."""
+"""Tests of help texts, manual pages, shell completion and usage errors."""
 import re
 import shlex
 
-from fixture import CTL, FAILED, NOBODY, NODE, UNAVAILABLE, USAGE, Case
+from fixture import CTL, FAILED, DEAD_URL, NODE, UNAVAILABLE, USAGE, Case
 
-FOR_DATA = ["get k", "put k v", "del k", "list", "watch k", "history k", "txn", "lease grant 5", "lease keep-alive 1",
+DATA_COMMANDS = ["get k", "put k v", "del k", "list", "watch k", "history k", "txn", "lease grant 5", "lease keep-alive 1",
             "lease show 1", "lease list", "lease revoke 1", "lock k", "elect k", "elect k v", "export", "import",
-            f"import --from {NOBODY}"]
+            f"import --from {DEAD_URL}"]
 
 
 class Help(Case):
-    def complete(self, *words):
+    def complete(self, *args):
         script = 'source <("$0" completion bash); COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _metastore "$1" "${!#}"'
-        return self.execute("bash", "-c", script + '; echo "${COMPREPLY[@]}"', CTL, *words).split()
+        return self.execute("bash", "-c", script + '; echo "${COMPREPLY[@]}"', CTL, *args).split()
 
     def manual(self, program):
         return self.ctl("manual", program).replace("\\&", "").replace("\\-", "-")
 
     def test_each_command_has_help_manual_and_completion(self):
         names = set(re.findall(r"^  ([a-z][a-z-]+) ", self.ctl("--help"), re.M))
-        self.assertLessEqual({line.split()[0] for line in FOR_DATA} | {"status", "restore"}, names)
+        self.assertLessEqual({line.split()[0] for line in DATA_COMMANDS} | {"status", "restore"}, names)
         self.assertEqual(set(self.complete("metastorectl", "")), names | {"help"})
         manual = self.manual("metastorectl")
         for name in names:
@@ -29,19 +29,19 @@ class Help(Case):
                 self.assertIn(word, manual)
         self.assertEqual(self.ctl("help", "put"), self.ctl("put", "-h"))
 
-    def test_the_nodes_options_are_in_manual_and_completion(self):
+    def test_server_options_are_in_manual_and_completion(self):
         flags = re.findall(r"^  (--\S+)", self.execute(NODE, "--help"), re.M)
         self.assertCountEqual(self.complete("metastore", "--"), flags)
         self.assertCountEqual(re.findall(r"\\fB(--[a-z-]+)", self.manual("metastore")) + ["--help", "--version"], flags)
 
-    def test_completion_knows_where_it_is(self):
+    def test_completion_depends_on_context(self):
         self.assertEqual(self.complete("metastorectl", "-e", "get", "lease", "k"), ["keep-alive"])
         self.assertEqual(self.complete("metastorectl", "put", "k", "--if"), ["--if-revision", "--if-absent"])
         self.assertEqual(self.complete("metastorectl", "get", "-o", ""), ["table", "json", "raw"])
         self.assertEqual(self.complete("metastorectl", "lock", "k", "--", "ls", "--"), [])
 
-    def test_wrong_usage_is_named(self):
-        for line, named in {
+    def test_usage_errors_name_the_problem(self):
+        for line, expected in {
             "get": "get KEY", "put a b c": "put KEY", "get k --ttl 1": "--ttl", "get k --rev 1": "--rev",
             "get k --revision": "requires a value", "list --count=1": "no value", "list --limit 0": "--limit",
             "list -o yaml": "table|json|raw", "put k v --ttl 1 --lease 1": "--lease", "del '' --prefix": "empty",
@@ -51,17 +51,17 @@ class Help(Case):
             "list --cacert nowhere": "nowhere", "list --user x": "PASSWORD", "get" + " k" * 200: "arguments",
         }.items():
             self.assertEqual(self.ctl(*shlex.split(line), status=USAGE), "")
-            self.assertIn(named, self.said)
+            self.assertIn(expected, self.stderr)
         self.ctl("list", status=USAGE, METASTORE_TIMEOUT="soon")
-        self.assertIn("METASTORE_TIMEOUT", self.said)
+        self.assertIn("METASTORE_TIMEOUT", self.stderr)
         self.ctl("gte", status=FAILED)
 
     def test_without_a_node_each_command_is_unavailable(self):
-        for line in FOR_DATA:
+        for line in DATA_COMMANDS:
             self.ctl(*line.split(), status=UNAVAILABLE, stdin="then get k" if line == "txn" else '{"key":"k","value":""}')
-            self.assertIn(NOBODY, self.said)
+            self.assertIn(DEAD_URL, self.stderr)
 
-    def test_the_clients_variables_do_not_stop_a_node(self):
+    def test_server_ignores_client_environment_variables(self):
         self.env.update(dict.fromkeys(re.findall(r"METASTORE_\w+", self.ctl("import", "--help")), "x"))
         self.start_cluster(1)
 

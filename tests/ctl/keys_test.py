@@ -1,4 +1,4 @@
-"""The commands for keys and leases, at one node."""
+"""Tests of the key and lease commands against a single node."""
 import os
 
 from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, NodeCase, as_export
@@ -19,7 +19,7 @@ class Keys(NodeCase):
         self.ctl("get", "/a", status=NOT_FOUND)
         self.ctl("get", "/a", "--revision=99", status=FAILED)
 
-    def test_any_bytes_come_back_and_none_commands_the_terminal(self):
+    def test_binary_data_round_trips_and_is_escaped_on_a_terminal(self):
         key, value = os.fsdecode(b"\xff\xff\x1b[2J<script>"), os.fsdecode(bytes(range(256)) * 4096)
         self.ctl("put", key, stdin=value)
         self.assertTrue(self.ctl("get", key, METASTORE_OUTPUT="raw") == value)
@@ -28,7 +28,7 @@ class Keys(NodeCase):
         self.ctl("put", key, stdin=value * 2, status=FAILED)
         self.ctl("put", "k" * 8193, "", status=FAILED)
         self.ctl("put", key, "", "--if-absent", status=CONDITION)
-        self.assertIn(r"\xff\x1b[2J<script> exists", self.said)
+        self.assertIn(r"\xff\x1b[2J<script> exists", self.stderr)
         self.ctl("put", "k", key)
         self.assertNotIn("\x1b", self.on_terminal("get", "k") + self.on_terminal("list", NO_COLOR="1"))
         self.assertIn("\x1b[1mKEY", self.on_terminal("list"))
@@ -48,12 +48,12 @@ class Keys(NodeCase):
         self.assertEqual(self.ctl("list", "--keys-only").splitlines(),
                          ["KEY     REVISION", "e\u0301" + " " * 14 + "2", "日本語" + " " * 9 + "2"])
 
-    def test_a_page_may_end_in_the_longest_key(self):
+    def test_pagination_works_with_keys_of_maximum_length(self):
         keys = [f"{n:08192}" for n in range(70)]
         self.ctl("import", stdin=as_export((key, "") for key in keys))
         self.assertTrue(self.raw("list").split() == keys)
 
-    def test_values_that_are_too_large_for_one_answer(self):
+    def test_list_returns_more_data_than_fits_in_one_response(self):
         self.ctl("import", stdin=as_export((f"{n:02}", "v" * 2**20) for n in range(17)))
         self.assertEqual(self.ctl("list").count("(1048576 bytes)"), 17)
 
@@ -63,29 +63,29 @@ class Keys(NodeCase):
         self.assertEqual(self.json("txn", stdin=script, status=CONDITION)[1]["value_base64"], "MSAA")
         script = "if value /b != 3\nif mod /b > 1\nif create /b < 3\nthen del /a\nthen list /\nthen del-prefix /b"
         self.assertEqual(self.raw("txn", stdin=script), "then\n/b")
-        for wrong in ["put /a 1", "then put /a", 'then get "a', "if mod /a = x", 'then del-prefix ""', "then"]:
-            self.ctl("txn", stdin="then put /c 1\n" + wrong, status=USAGE)
-            self.assertIn("line 2", self.said)
+        for invalid in ["put /a 1", "then put /a", 'then get "a', "if mod /a = x", 'then del-prefix ""', "then"]:
+            self.ctl("txn", stdin="then put /c 1\n" + invalid, status=USAGE)
+            self.assertIn("line 2", self.stderr)
         self.assertEqual(self.ctl("list"), "")
 
-    def test_history_has_deletions_and_what_compaction_leaves(self):
+    def test_history_shows_deletions_and_starts_at_the_compaction_revision(self):
         for line in ["put /a 1", "put /a 2", "put /ab x", "del /a", "put /a 3"]:
             self.ctl(*line.split())
-        told = ["       2  put     /a  1", "       3  put     /a  2", "       5  delete  /a", "       6  put     /a  3"]
-        self.assertEqual(self.ctl("history", "/a").splitlines(), told)
+        expected = ["       2  put     /a  1", "       3  put     /a  2", "       5  delete  /a", "       6  put     /a  3"]
+        self.assertEqual(self.ctl("history", "/a").splitlines(), expected)
         for revision in (3, 4):
             self.compact(revision)
-            self.assertEqual(self.ctl("history", "/a").splitlines(), told[1:])
+            self.assertEqual(self.ctl("history", "/a").splitlines(), expected[1:])
         self.ctl("history", "/never", status=NOT_FOUND)
         self.ctl("get", "/a", "--revision=2", status=COMPACTED)
         self.ctl("watch", "/a", "--since=2", status=COMPACTED)
 
     def test_watch(self):
-        tell = "echo $METASTORECTL_REVISION $METASTORECTL_EVENT $METASTORECTL_KEY $(cat)"
-        watch = self.spawn(CTL, "watch", "/a", "--since=2", "--limit=3", "--", "sh", "-c", tell)
-        for line, told in {"put /ab 1": "2 put /ab 1", "put /a 2": "3 put /a 2", "del /a": "4 delete /a"}.items():
+        script = "echo $METASTORECTL_REVISION $METASTORECTL_EVENT $METASTORECTL_KEY $(cat)"
+        watch = self.spawn(CTL, "watch", "/a", "--since=2", "--limit=3", "--", "sh", "-c", script)
+        for line, expected in {"put /ab 1": "2 put /ab 1", "put /a 2": "3 put /a 2", "del /a": "4 delete /a"}.items():
             self.ctl(*line.split())
-            self.assertEqual(watch.line(), told)
+            self.assertEqual(watch.line(), expected)
         self.assertEqual(watch.status(), 0)
         self.assertEqual(self.json("watch", "/a", "--exact", "--since=1", "--limit=2")[1],
                          {"event": "delete", "key": "/a", "mod_revision": 4})
@@ -102,7 +102,7 @@ class Keys(NodeCase):
         for line in ["lease show", "lease revoke", "lease keep-alive", "put k v --lease"]:
             self.ctl(*line.split(), lease, status=NOT_FOUND)
 
-    def test_what_is_renewed_outlives_what_is_not(self):
+    def test_only_leases_that_are_not_renewed_expire(self):
         self.spawn(CTL, "lease", "keep-alive", self.json("put", "/kept", "", "--ttl=2")[0]["lease"])
         holder = self.spawn(CTL, "lock", "/lock", "--ttl=2")
         holder.line()

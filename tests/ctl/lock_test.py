@@ -1,4 +1,4 @@
-"""Locks and elections, also against etcdctl's."""
+"""Tests of locks and elections, including interoperability with etcdctl."""
 import signal
 
 from fixture import CONDITION, CTL, LOST, NOT_FOUND, NodeCase, needs_etcd
@@ -8,20 +8,20 @@ class Locks(NodeCase):
     def await_contenders(self, count):
         self.ctl("watch", "name/", "--since=1", f"--limit={count}")
 
-    def test_the_status_is_the_commands_and_the_lock_is_released(self):
+    def test_lock_returns_the_exit_status_of_the_command_and_is_released(self):
         self.ctl("lock", "name", "--", "sh", "-c", "exit 42", status=42)
         self.ctl("lock", "name", "--wait=0", "--", "./nothing", status=127)
         self.assertEqual(self.ctl("lock", "name", "--", "cat", stdin="passed on"), "passed on")
         self.assertEqual(self.ctl("lease", "list") + self.ctl("list"), "")
 
-    def test_one_at_a_time(self):
+    def test_lock_is_mutually_exclusive(self):
         self.ctl("put", "n", "0")
         add = '"$0" put n $(($("$0" get n) + 1))'
         for contender in [self.spawn(CTL, "lock", "name", "--", "sh", "-c", add, CTL) for _ in range(6)]:
             self.assertEqual(contender.status(), 0)
         self.assertEqual(self.raw("get", "n"), "6")
 
-    def test_signals_end_the_waiting_or_reach_the_command(self):
+    def test_signal_stops_a_waiter_and_is_forwarded_by_the_holder(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "trap 'exit 9' TERM; echo in; read line")
         holder.line()
         waiter = self.spawn(CTL, "lock", "name")
@@ -31,18 +31,18 @@ class Locks(NodeCase):
         self.assertEqual(holder.stop(), 9)
         self.assertEqual(self.ctl("list"), "")
 
-    def test_nohup_is_heeded(self):
+    def test_sighup_is_ignored_under_nohup(self):
         holder = self.spawn("nohup", CTL, "lock", "name")
         holder.line()
         holder.send_signal(signal.SIGHUP)
         self.ctl("lock", "name", "--wait=1", status=CONDITION)
 
-    def test_a_lost_lock_ends_the_command_and_its_children(self):
+    def test_losing_the_lock_terminates_the_command_and_its_children(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "echo $METASTORECTL_KEY; cat; true")
         self.ctl("del", holder.line())
         self.assertEqual((holder.status(), holder.line()), (LOST, ""))
 
-    def test_a_holder_that_is_cut_off_kills_a_command_that_does_not_listen(self):
+    def test_disconnected_holder_kills_a_command_that_ignores_sigterm(self):
         holder = self.spawn(CTL, "lock", "name", "--ttl=1", "--", "sh", "-c", "trap '' TERM; echo in; cat")
         holder.line()
         self.freeze(self.node)
@@ -66,7 +66,7 @@ class Locks(NodeCase):
         self.assertEqual(observer.line(), "second")
 
     @needs_etcd
-    def test_the_lock_is_etcdctls(self):
+    def test_lock_interoperates_with_etcdctl(self):
         ours = self.spawn(CTL, "lock", "name")
         ours.line()
         theirs = self.spawn("etcdctl", "--endpoints", self.node.url, "lock", "name", "--",
@@ -76,7 +76,7 @@ class Locks(NodeCase):
         self.assertEqual((theirs.line(), theirs.line()), ("count 1", str(CONDITION)))
 
     @needs_etcd
-    def test_the_election_is_etcdctls(self):
+    def test_election_interoperates_with_etcdctl(self):
         theirs = self.spawn("etcdctl", "--endpoints", self.node.url, "elect", "name", "theirs")
         theirs.line()
         ours = self.spawn(CTL, "elect", "name", "ours")

@@ -1,4 +1,4 @@
-"""A way to a node on which the first transaction goes wrong. It carries no streams."""
+"""An HTTP proxy that injects a failure into the first transaction. It does not support streams."""
 import contextlib
 import http.client
 import http.server
@@ -6,25 +6,29 @@ import threading
 
 
 @contextlib.contextmanager
-def proxy(node, carries_out, answer):
-    """Yields its address. answer stands for the node's; None: the connection breaks instead."""
-    has_struck = threading.Event()
+def proxy(node, forward, response):
+    """Yields the address of a proxy for the node.
+
+    The first transaction reaches the node only if `forward` is true. The client receives `response`
+    instead of the node's response, or a closed connection if `response` is None.
+    """
+    injected = threading.Event()
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
-            strikes = self.path.endswith("/txn") and not has_struck.is_set()
+            inject = self.path.endswith("/txn") and not injected.is_set()
             if self.path.endswith("/watch"):
                 body = None
-            elif carries_out or not strikes:
+            elif forward or not inject:
                 with contextlib.closing(http.client.HTTPConnection(node.url)) as connection:
                     connection.request("POST", self.path, body)
                     body = connection.getresponse().read()
-            if strikes:
-                has_struck.set()
-                body = answer
+            if inject:
+                injected.set()
+                body = response
             if body is None:
                 self.close_connection = True
             else:
