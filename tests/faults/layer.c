@@ -581,13 +581,14 @@ int posix_fallocate(int fd, off_t offset, off_t len_bytes)
 
 /* ---- syncing --------------------------------------------------------------------------------- */
 
-static int do_sync(int fd, long number)
+/*
+ * Waits for the writeback of a watched file, and makes the file durable if is_sync is set. As on
+ * Linux, a failure is reported only once, and no later call writes the lost data.
+ */
+static int wait_for_writeback(int fd, bool is_sync)
 {
     int result = 0;
 
-    if (watched_fd(fd) == NULL) {
-        return (int)syscall(number, fd);
-    }
     (void)pthread_mutex_lock(&layer_lock);
     if (watched_fd(fd) != NULL) {
         uint32_t file = open_files[fd].file;
@@ -599,12 +600,17 @@ static int do_sync(int fd, long number)
             layer_journal->files[file].failed = true;
             errno = error;
             result = -1;
-        } else {
+        } else if (is_sync) {
             layer_record(OP_SYNC, NULL, 0)->file = file;
         }
     }
     (void)pthread_mutex_unlock(&layer_lock);
     return result;
+}
+
+static int do_sync(int fd, long number)
+{
+    return watched_fd(fd) == NULL ? (int)syscall(number, fd) : wait_for_writeback(fd, true);
 }
 
 int fsync(int fd)
@@ -617,11 +623,13 @@ int fdatasync(int fd)
     return do_sync(fd, SYS_fdatasync);
 }
 
-/* sync_file_range() makes nothing durable, so it is a no-op for watched files. */
+/* sync_file_range() makes nothing durable, but a call that waits consumes a writeback error. */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
-    return watched_fd(fd) == NULL ? (int)syscall(SYS_sync_file_range, fd, offset, len_bytes, flags)
-                                  : 0;
+    if (watched_fd(fd) == NULL) {
+        return (int)syscall(SYS_sync_file_range, fd, offset, len_bytes, flags);
+    }
+    return (flags & ~(unsigned)SYNC_FILE_RANGE_WRITE) != 0 ? wait_for_writeback(fd, false) : 0;
 }
 
 /*

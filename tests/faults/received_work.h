@@ -7,5 +7,6 @@
 #include "tests/faults/workload.h"
 
 extern const struct workload received_work;
+extern const struct workload large_snapshot_work;
 
 #endif

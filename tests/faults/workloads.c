@@ -21,6 +21,7 @@ const struct workload *const workloads[] = {
     &wal_synced_work,
     &snapshot_work,
     &received_work,
+    &large_snapshot_work,
     &memory_work,
     &identity_work,
 };
