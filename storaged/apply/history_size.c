@@ -34,11 +34,12 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
                      size_t value_bytes, struct ms_err *err)
 {
     bool is_open = name_bytes == sizeof(open_name) && name[1] == open_name[1];
+    bool is_closed = name_bytes == sizeof(buckets_name) && name[1] == buckets_name[1];
     size_t count = value_bytes / BUCKET_BYTES;
     struct history_size *history_size = ctx;
 
-    if (name_bytes != sizeof(buckets_name) || value_bytes % BUCKET_BYTES != 0 ||
-        count > (is_open ? 1 : HISTORY_SIZE_BUCKETS_MAX)) {
+    if (!(is_open || is_closed) || value_bytes % BUCKET_BYTES != 0 ||
+        count > (is_open ? 1 : HISTORY_SIZE_BUCKETS_MAX - history_size->count)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "invalid history size record of %zu bytes",
                           value_bytes);
     }

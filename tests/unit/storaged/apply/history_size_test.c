@@ -97,3 +97,29 @@ Test(history_size, tracks_changes_and_survives_a_restart)
     engine_close(engine);
     fixture_remove_dir(dir);
 }
+
+/* A snapshot can contain any records. Extra records must not add buckets beyond the array. */
+Test(history_size, record_with_an_unknown_name_is_rejected)
+{
+    static const struct engine_snapshot_info info = {
+        .meta = {.applied = 1, .applied_term = 1, .revision = 1}};
+    static const uint8_t full[HISTORY_SIZE_BUCKETS_MAX * sizeof(struct history_size_bucket)];
+    struct history_size loaded[2]; /* The second element absorbs an overflow of the first. */
+    struct engine *engine = NULL;
+    struct engine_sink sink;
+    char dir[256];
+
+    fixture_make_dir(dir);
+    MUST(memory_engine_create(dir, FIXTURE_LIMIT_BYTES, &engine, err));
+    MUST(engine_install_begin(engine, &sink, err));
+    for (const char *letter = "am"; *letter != '\0'; letter++) {
+        const uint8_t name[] = {ENGINE_RECORD_HISTORY_SIZE, (uint8_t)*letter};
+
+        MUST(sink.record(sink.ctx, name, sizeof(name), full, sizeof(full), err));
+    }
+    MUST(engine_install_finish(engine, &info, err));
+    cr_assert_eq(history_size_load(&loaded[0], engine, NULL), MS_ECORRUPT);
+    cr_assert_leq(loaded[0].count, HISTORY_SIZE_BUCKETS_MAX);
+    engine_close(engine);
+    fixture_remove_dir(dir);
+}
