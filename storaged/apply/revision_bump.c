@@ -72,6 +72,7 @@ int apply_first_of_term(struct apply_step *step, raft_term term)
     }
     meta->revision = revision_bump_next_revision(term, meta->revision);
     meta->compact_revision = meta->revision;
+    history_size_drop(&apply->history_size, meta->compact_revision);
     apply->restored = false;
     return engine_record_remove(apply->engine, record_name, sizeof(record_name), step->err);
 }

@@ -3,6 +3,7 @@
  */
 #include "storaged/apply/revision_bump.h"
 
+#include "storaged/apply/history_size.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"
 
@@ -108,5 +109,24 @@ Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
     machine_fini(&m);
     machine_init(&m, &memory_kind);
     cr_assert_eq(begin_term(&m, UINT64_MAX).revision, 100 + REVISION_BUMP_FALLBACK);
+    machine_fini(&m);
+}
+
+/* The bump compacts all history, so the history size must not keep counting it. */
+Test(revision_bump, the_bump_resets_the_history_size)
+{
+    const struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
+    struct machine m;
+
+    machine_init(&m, &memory_kind);
+    (void)fixture_apply(m.engine, m.apply, &put);
+    (void)fixture_apply(m.engine, m.apply, &put);
+    cr_assert_gt(apply_history_size(m.apply)->bytes, 0);
+    (void)begin_term(&m, revision_bump_first_term(NOW_MS, 5) + 1);
+    cr_assert_eq(apply_history_size(m.apply)->bytes, 0);
+    apply_destroy(m.apply);
+    MUST(apply_create(m.engine, &m.apply, err));
+    cr_assert_eq(apply_history_size(m.apply)->bytes, 0, "the reset must be stored");
     machine_fini(&m);
 }
