@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 
 #include "common/kv/memdb.h"
+#include "storaged/memory/private.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Applies entries until the process is killed. Writes a byte to begun_fd before it starts. */
@@ -398,5 +399,54 @@ Test(memory, incomplete_and_corrupt_stores_are_rejected)
     }
     (void)close(fd);
     cr_assert_eq(memory_engine_open(dir, FIXTURE_LIMIT_BYTES, &engine, NULL), MS_ECORRUPT);
+    fixture_remove_dir(dir);
+}
+
+/* MS_ENOSPC is recoverable, so a step that fails with it must leave no progress behind. */
+Test(memory, aborted_compaction_step_is_repeated)
+{
+    enum {
+        PUTS = 200
+    };
+    const struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
+    const struct ms_command compact = {.kind = MS_COMMAND_COMPACT, .revision = PUTS + 1};
+    struct apply_entry entries[PUTS + 1];
+    struct apply_result results[PUTS + 1];
+    struct engine_stats stats;
+    struct engine *engine;
+    struct apply *apply;
+    MDB_envinfo map;
+    MDB_env *env;
+    size_t count;
+    char dir[256];
+    bool more;
+
+    fixture_make_dir(dir);
+    MUST(memory_engine_create(dir, FIXTURE_LIMIT_BYTES, &engine, err));
+    MUST(apply_create(engine, &apply, err));
+    for (size_t i = 0; i <= PUTS; i++) {
+        entries[i] = fixture_entry(i + 1, i < PUTS ? &put : &compact);
+    }
+    MUST(apply_entries(apply, entries, PUTS + 1, results, &count, err));
+
+    /* Shrink the map to the pages in use, so that the step fails after it has begun. */
+    env = ((struct memory_engine *)engine)->env;
+    cr_assert_eq(mdb_env_info(env, &map), MDB_SUCCESS);
+    cr_assert_eq(mdb_env_set_mapsize(env, 1), MDB_SUCCESS);
+    cr_assert_eq(engine_compact_step(engine, 1000, &more, NULL), MS_ENOSPC);
+    engine_stats(engine, &stats);
+    cr_assert_eq(stats.compacted_to, 0);
+
+    cr_assert_eq(mdb_env_set_mapsize(env, map.me_mapsize), MDB_SUCCESS);
+    do {
+        MUST(engine_compact_step(engine, 1000, &more, err));
+    } while (more);
+    cr_assert_eq(history_length(engine), 1);
+    for (size_t i = 0; i <= PUTS; i++) {
+        fixture_free_entry(&entries[i]);
+    }
+    apply_destroy(apply);
+    engine_close(engine);
     fixture_remove_dir(dir);
 }
