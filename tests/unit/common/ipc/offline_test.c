@@ -41,12 +41,15 @@ Test(offline, request_carries_its_descriptor)
     sent.digest = 7;
     (void)strcpy(sent.file, "/b");
     memset(sent.token, 'x', sizeof(sent.token)); /* not NUL-terminated */
+    memset(sent.conf.members[0].client_urls, 'x', MS_CLIENT_URLS_BYTES);
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, file_fd, &err), MS_OK);
     cr_assert_eq(ms_offline_receive_request(pair[1], &got, &fd, &err), MS_OK, "%s", err.text);
     cr_assert_geq(fd, 0);
     cr_assert_eq(got.digest, 7);
     cr_assert_str_eq(got.file, "/b");
     cr_assert_eq(strlen(got.token), sizeof(got.token) - 1);
+    cr_assert_eq(strnlen(got.conf.members[0].client_urls, MS_CLIENT_URLS_BYTES),
+                 MS_CLIENT_URLS_BYTES - 1);
     (void)close(fd);
     sent.work = MS_OFFLINE_CHECK_NODE;
     cr_assert_eq(ms_offline_send_request(pair[0], &sent, -1, &err), MS_OK);
