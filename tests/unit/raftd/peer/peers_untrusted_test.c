@@ -325,6 +325,7 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
     network_set_members(network, 1, 2);
     network_set_members(network, 2, 2);
     network_until(network, network_linked(network, 1, 2));
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 0, "an eviction is not a protocol error");
     for (size_t i = 0; i < CROWD; i++) {
         (void)close(fds[i]);
     }
