@@ -162,6 +162,29 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     world_fini(&world);
 }
 
+Test(snapshot_send, install_timeout_starts_at_delivery)
+{
+    struct raft_snapshot *snapshot;
+    peers_transfer transfer;
+
+    world_init(&world);
+    snapshot = open_snapshot(&world, 20);
+    transfer = send_to(&world, 2, snapshot);
+    accept_from(&world, transfer, 0);
+    send_rest(&world, transfer);
+    tick_ms(&world, 600000); /* The transfer takes much longer than the install timeout. */
+    cr_assert_eq(finish(&world, transfer, MS_OK), MS_OK);
+
+    tick_ms(&world, 100);
+    tick_ms(&world, 119000);
+    cr_assert_eq(world.sent_count, 0, "the session must stay open during the installation");
+    tick_ms(&world, 1000);
+    tick_ms(&world, 9000);
+    cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session, 1);
+    raft_snapshot_release(snapshot);
+    world_fini(&world);
+}
+
 Test(snapshot_send, transfer_starts_at_requested_offset)
 {
     uint64_t seed = test_seed("starts_at_requested_offset");
