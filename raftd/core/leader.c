@@ -385,6 +385,9 @@ int core_leader_step(struct raft *raft, const struct raft_message *message)
         return core_leader_propose(raft, message->entries.entries, message->entries.count);
     }
     if (message->type == RAFT_MSG_READ_INDEX) {
+        if (raft->reads.count >= RAFT_READS_MAX) {
+            return MS_EFULL;
+        }
         core_reads_request(raft, message->read_id, message->from);
         return MS_OK;
     }

@@ -528,7 +528,7 @@ const char *raft_conf_change_reason(const struct raft *raft);
 /*
  * Requests a read index (Raft thesis 6.4). A read is linearizable once the state machine has
  * applied that index. A later raft_ready() returns the index as a read state. Returns MS_EDROPPED
- * if no leader is known.
+ * if no leader is known, or MS_EFULL if RAFT_READS_MAX reads are already waiting for a quorum.
  *
  * Requests are lost when the leader changes, so retry when the soft state changes or after a
  * timeout. A read confirmed by a quorum proves that the leader was still the leader when the read

@@ -241,7 +241,8 @@ Test(raft_reads, lease_without_check_quorum_is_rejected)
     fixture_fini(&f);
 }
 
-Test(raft_reads, waiting_reads_are_bounded)
+/* Starts a cluster whose isolated leader, node 1, has as many waiting reads as it accepts. */
+static void start_with_full_read_queue(void)
 {
     int rc = MS_OK;
     size_t taken = 0;
@@ -262,6 +263,35 @@ Test(raft_reads, waiting_reads_are_bounded)
     }
     cr_assert_eq(rc, MS_EFULL);
     cr_assert_eq(taken, RAFT_READS_MAX);
+}
+
+Test(raft_reads, waiting_reads_are_bounded)
+{
+    start_with_full_read_queue();
+    cr_assert_eq(read_on(1, RAFT_READS_MAX), MS_EFULL);
+    fixture_fini(&f);
+}
+
+/* Only a heartbeat response or a step-down can empty the queue, so both must remain possible. */
+Test(raft_reads, full_read_queue_blocks_only_reads)
+{
+    const struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESP,
+                                          .to = 1,
+                                          .from = 2,
+                                          .term = 1,
+                                          .read_round = RAFT_READS_MAX};
+    struct raft_ready ready;
+    struct raft *leader;
+
+    start_with_full_read_queue();
+    leader = fixture_node(&f, 1)->raft;
+    cr_assert_eq(raft_tick(leader), MS_OK);
+    cr_assert_eq(raft_step(leader, &response), MS_OK);
+    cr_assert_eq(raft_ready(leader, &ready), MS_OK);
+    cr_assert_eq(ready.read_state_count, RAFT_READS_MAX);
+    raft_ready_release(leader, &ready);
+    cr_assert_eq(raft_advance(leader), MS_OK);
+    cr_assert_eq(read_on(1, RAFT_READS_MAX), MS_OK);
     fixture_fini(&f);
 }
 
