@@ -43,7 +43,7 @@ class Help(Case):
     def test_usage_errors_name_the_problem(self):
         for line, expected in {
             "get": "get KEY", "put a b c": "put KEY", "get k --ttl 1": "--ttl", "get k --rev 1": "--rev",
-            "get k --revision": "requires a value", "list --count=1": "no value", "list --limit 0": "--limit",
+            "get k --revision": "requires a value", "list --count=1": "not take a value", "list --limit 0": "--limit",
             "list -o yaml": "table|json|raw", "put k v --ttl 1 --lease 1": "--lease", "del '' --prefix": "empty",
             "watch k --": "COMMAND", "history": "KEY", "txn": "empty", "lease": "grant", "lease grant x": "SECONDS",
             "lease show 0": "hexadecimal", "lock ''": "empty", "elect k -- true": "VALUE", "export a b": "PREFIX",

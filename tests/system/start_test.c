@@ -261,6 +261,6 @@ Test(start, recovery_is_logged)
 {
     node_start(&node, NULL);
     node_stop(&node);
-    cr_assert(node_log_has(&node, "msg=\"recovered\"") || node_log_has(&node, "msg=recovered"));
+    cr_assert(node_log_has(&node, "msg=\"recovered Raft state\""));
     node_finish(&node);
 }

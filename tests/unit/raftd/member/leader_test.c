@@ -73,7 +73,7 @@ Test(member_leader, transfer_fails_if_another_member_wins)
     world_elect(&world, 3);
     world_settle(&world);
     world_expect(&world, 1, MS_MEMBER_NOT_READY);
-    cr_assert_not_null(strstr(world.nodes[0].text, "member 3 leads"));
+    cr_assert_not_null(strstr(world.nodes[0].text, "member 3 became leader instead"));
     world_fini(&world);
 }
 

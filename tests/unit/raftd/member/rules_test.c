@@ -102,7 +102,7 @@ Test(member_rules, existing_id_and_existing_url_are_rejected)
     expect_text(&world, "http://127.0.0.1:9023");
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9022/"),
                  MS_MEMBER_CONFLICT);
-    expect_text(&world, "member 2 has the URL");
+    expect_text(&world, "member 2 already has the URL");
 }
 
 Test(member_rules, unusable_ids_and_urls_are_rejected)

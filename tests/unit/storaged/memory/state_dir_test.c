@@ -102,7 +102,7 @@ Test(memory_state_dir, state_of_a_healthy_writer_is_reused)
     uint64_t epoch;
 
     fixture_init(&fixture);
-    expect_not_reusable(&fixture, "nothing");
+    expect_not_reusable(&fixture, "no previous state");
     leave_store(&fixture);
     dir = open_fixture(&fixture);
     epoch = state_dir_epoch(dir);
@@ -130,13 +130,14 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     fixture.options.previous_end = MS_END_CRASHED;
     expect_not_reusable(&fixture, "the previous storaged crashed");
     fixture.options.previous_end = MS_END_KILLED;
-    expect_not_reusable(&fixture, "nothing"); /* The invalid state was deleted, not just ignored. */
+    expect_not_reusable(&fixture,
+                        "no previous state"); /* The invalid state was deleted, not just ignored. */
     leave_store(&fixture);
     dir = open_fixture(&fixture);
     cr_assert_null(memory_state_dir_invalid_reason(dir));
     cr_assert_eq(write(memory_state_dir_marker_fd(dir), "x", 1), 1);
     state_dir_close(dir, false);
-    expect_not_reusable(&fixture, "marked");
+    expect_not_reusable(&fixture, "left a crash marker");
     leave_store(&fixture);
     dir = open_fixture(&fixture); /* The crash marker was cleared along with the old state. */
     cr_assert_null(memory_state_dir_invalid_reason(dir));
@@ -283,10 +284,10 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
                    mount("none", "/", NULL, (unsigned long)MS_REC | MS_PRIVATE, NULL) != 0 ||
                    mount(fixture.memory, fixture.memory, NULL, MS_BIND, NULL) != 0 ||
                    mount(NULL, fixture.memory, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL) != 0) {
-            cr_log_warn("skipped: mounting is not permitted here");
-            break;
+            fixture_fini(&fixture);
+            cr_skip("needs mount namespaces when run as root");
         }
-        expect_fallback(&fixture, "written");
+        expect_fallback(&fixture, "not writable");
         cr_assert_eq(geteuid() != 0 ? chmod(fixture.memory, 0700) : umount(fixture.memory), 0);
         state_dir_close(open_fixture(&fixture), true);
     }
@@ -511,7 +512,7 @@ Test(memory_state_dir, a_fatal_signal_sets_the_crash_marker)
         cr_assert_null(memory_state_dir_invalid_reason(dir));
         die_by(fatal[i], memory_state_dir_marker_fd(dir));
         state_dir_close(dir, false);
-        expect_not_reusable(&fixture, "marked");
+        expect_not_reusable(&fixture, "left a crash marker");
     }
     leave_store(&fixture);
     dir = open_fixture(&fixture);

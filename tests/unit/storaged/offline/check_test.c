@@ -201,7 +201,7 @@ Test(check, log_that_ends_before_a_snapshot_is_corrupt)
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS "/%s", site.node_dir, name);
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     cr_assert_not(site_check(&site, true));
-    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "overall", "entry 9000, but the log"),
+    cr_assert_not_null(site_find(&site, MS_OFFLINE_CORRUPT, "overall", "index 9000, but the log"),
                        "%s", site_findings_text(&site));
 }
 

@@ -186,7 +186,7 @@ Test(admin_execute, invalid_commands_get_one_error_line)
     expect_error("status\x01", "printable");
     expect_error("st\xc3\xa4tus", "printable");
     expect_error("GET / HTTP/1.1", "unknown command \"GET\"");
-    expect_error("a b c d e f g h i j k l m n o p q", "more than 16 words");
+    expect_error("a b c d e f g h i j k l m n o p q", "maximum 16 words");
     cr_assert_str_eq(calls, "", "invalid commands must have no effect");
 }
 
