@@ -241,7 +241,7 @@ static int read_content(int from, const struct header *header, int dir_fd, struc
                         "the shutdown checkpoint is corrupt: checksum mismatch");
     }
     if (rc == MS_OK && renameat(dir_fd, PART_FILE, dir_fd, MS_MEMDB_DATA_FILE) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE PART_FILE);
+        rc = ms_err_set(err, MS_EIO, errno, "cannot rename " PART_FILE);
     }
     (void)close(copy.to);
     return rc;

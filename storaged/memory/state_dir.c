@@ -165,11 +165,11 @@ static int lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
 
     if (fd < 0) {
         rc = errno == ENOENT ? MS_EAGAIN : errno == ENOSPC ? MS_ENOSPC : MS_EIO;
-        return ms_err_set(err, rc, errno, "memory directory: cannot open " OWNER_FILE OWNER_FILE);
+        return ms_err_set(err, rc, errno, "memory directory: cannot open " OWNER_FILE);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         rc = ms_err_set(err, errno == EWOULDBLOCK ? MS_EBUSY : MS_EIO, errno,
-                        "memory directory: cannot lock " OWNER_FILE OWNER_FILE);
+                        "memory directory: cannot lock " OWNER_FILE);
     } else if (fstat(fd, &opened) != 0 ||
                fstatat(dir_fd, OWNER_FILE, &named, AT_SYMLINK_NOFOLLOW) != 0 ||
                opened.st_ino != named.st_ino) {
@@ -210,10 +210,9 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
         dir->marker_fd =
             openat(dir->base.dir_fd, MARKER_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
-    return dir->marker_fd >= 0
-               ? MS_OK
-               : ms_err_set(err, disk_io_status(errno), errno,
-                            "memory directory: cannot open " MARKER_FILE MARKER_FILE);
+    return dir->marker_fd >= 0 ? MS_OK
+                               : ms_err_set(err, disk_io_status(errno), errno,
+                                            "memory directory: cannot open " MARKER_FILE);
 }
 
 /* ---- validation ---------------------------------------------------------------------------- */
@@ -233,8 +232,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         return rc;
     }
     if (fstat(dir->marker_fd, &marker) != 0) {
-        return ms_err_set(err, MS_EIO, errno,
-                          "memory directory: cannot stat " MARKER_FILE MARKER_FILE);
+        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot stat " MARKER_FILE);
     }
     *out = NULL;
     if (dir->base.in_use.epoch == 0) {
@@ -245,7 +243,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
         /* The removed file may have recorded a crash. */
-        *out = "the crash marker file " MARKER_FILE MARKER_FILE " was removed";
+        *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
     }
@@ -268,7 +266,7 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
     if (ftruncate(dir->owner_fd, 0) != 0 || !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
         ftruncate(dir->marker_fd, 0) != 0) {
         return ms_err_set(err, disk_io_status(errno), errno,
-                          "memory directory: cannot write " OWNER_FILE OWNER_FILE);
+                          "memory directory: cannot write " OWNER_FILE);
     }
     return MS_OK;
 }

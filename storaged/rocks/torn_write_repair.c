@@ -209,14 +209,13 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
 
     name[0] = '\0';
     if (fd < 0) {
-        return errno == ENOENT
-                   ? MS_OK
-                   : ms_err_set(err, MS_EIO, errno, "cannot open " CURRENT_NAME CURRENT_NAME);
+        return errno == ENOENT ? MS_OK
+                               : ms_err_set(err, MS_EIO, errno, "cannot open " CURRENT_NAME);
     }
     got = ms_file_read_at(fd, name, NAME_BYTES - 1, 0);
     (void)close(fd);
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot read " CURRENT_NAME CURRENT_NAME);
+        return ms_err_set(err, MS_EIO, errno, "cannot read " CURRENT_NAME);
     }
     name[got] = '\0';
     name[strcspn(name, "\n")] = '\0';

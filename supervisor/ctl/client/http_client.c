@@ -92,9 +92,8 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
     http->easy = curl.easy_init();
     if (http->multi == NULL || http->easy == NULL || !configure(http, tls)) {
         http_client_destroy(http);
-        return ms_err_set(
-            err, MS_EIO, 0,
-            "cannot configure libcurl; it may be older than " LIBCURL_VERSION LIBCURL_VERSION "?");
+        return ms_err_set(err, MS_EIO, 0,
+                          "cannot configure libcurl; it may be older than " LIBCURL_VERSION);
     }
     *out = http;
     return MS_OK;
