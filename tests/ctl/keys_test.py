@@ -28,7 +28,7 @@ class Keys(NodeCase):
         self.ctl("put", key, stdin=value * 2, status=FAILED)
         self.ctl("put", "k" * 8193, "", status=FAILED)
         self.ctl("put", key, "", "--if-absent", status=CONDITION)
-        self.assertIn(r"\xff\x1b[2J<script> exists", self.stderr)
+        self.assertIn(r"\xff\x1b[2J<script> already exists", self.stderr)
         self.ctl("put", "k", key)
         self.assertNotIn("\x1b", self.on_terminal("get", "k") + self.on_terminal("list", NO_COLOR="1"))
         self.assertIn("\x1b[1mKEY", self.on_terminal("list"))

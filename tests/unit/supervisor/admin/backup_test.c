@@ -92,8 +92,9 @@ Test(admin_backup, node_writes_file_for_plain_client)
     (void)snprintf(expected, sizeof(expected),
                    "error: %s already exists; a backup never overwrites a file", path);
     expect_response(backup_line(""), expected);
-    expect_response("backup /nonexistent/file",
-                    "error: open the directory of /nonexistent/file: No such file or directory");
+    expect_response(
+        "backup /nonexistent/file",
+        "error: cannot open the directory of /nonexistent/file: No such file or directory");
     expect_response(
         "backup file",
         "error: the backup path must be absolute, because the node writes the file and has its own working directory");

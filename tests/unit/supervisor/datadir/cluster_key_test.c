@@ -86,7 +86,7 @@ Test(cluster_key, other_contents_are_rejected)
     memset(text, 'a', sizeof(text));
     for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
         write_file(text, lengths[i], 0600);
-        expect_error(MS_EINVAL, "neither 32 bytes nor 64 hex digits");
+        expect_error(MS_EINVAL, "exactly 32 bytes or 64 hex digits");
     }
     text[7] = 'g';
     write_file(text, 64, 0600);

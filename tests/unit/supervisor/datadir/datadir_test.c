@@ -126,10 +126,10 @@ Test(datadir, config_mismatch_reports_both_values)
     expect_error(MS_EINVAL, "belongs to --id 3, not to --id 4");
     config.id = 3;
     config.storage = MS_STORAGE_ROCKSDB;
-    expect_error(MS_EINVAL, "made with --storage memory, not rocksdb");
+    expect_error(MS_EINVAL, "created with --storage memory, not rocksdb");
     config.storage = MS_STORAGE_MEMORY;
     config.raft_log = MS_RAFT_LOG_ROCKSDB;
-    expect_error(MS_EINVAL, "made with --raft-log wal, not rocksdb");
+    expect_error(MS_EINVAL, "created with --raft-log wal, not rocksdb");
     config.raft_log = MS_RAFT_LOG_WAL;
     make();
 }
