@@ -111,8 +111,7 @@ static int send_control(void *ctx, node_id to, enum peers_control kind, const ui
 {
     const struct raftd_node *node = ctx;
 
-    return node->options.network.send_control(node->options.network.peers, to, kind, data,
-                                              len_bytes);
+    return peers_network_send_control(&node->options.network, to, kind, data, len_bytes);
 }
 
 static void respond_to_member_request(void *ctx, const struct member_requester *requester,
@@ -169,15 +168,13 @@ static void report_snapshot(void *ctx, node_id peer, bool failed)
 static int step_snapshot(void *ctx, const struct raft_message *message)
 {
     struct raftd_node *node = ctx;
-    const struct snapshot_conf *conf = snapshot_conf_of(message->snapshot);
     struct membership membership;
     int rc;
 
     /*
      * Validate the membership first, because the core cannot undo a snapshot that it has accepted.
      */
-    if (conf == NULL || membership_decode(&membership, message->snapshot->index, conf->bytes,
-                                          conf->len_bytes) != MS_OK) {
+    if (snapshot_conf_decode(message->snapshot, &membership) != MS_OK) {
         return MS_EINVAL;
     }
     rc = raft_step(node->raft, message);

@@ -126,7 +126,6 @@ const char *raftd_node_client_urls(const struct raftd_node *node, node_id id)
 
 void raftd_node_send_address(struct raftd_node *node, node_id peer)
 {
-    const struct peers_network *network = &node->options.network;
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
     size_t url_bytes = strlen(node->admission.own_url) + 1;
     size_t urls_bytes = strlen(node->client_urls);
@@ -138,8 +137,8 @@ void raftd_node_send_address(struct raftd_node *node, node_id peer)
      * A failure is ignored. A connection whose buffer cannot hold this message cannot hold Raft
      * messages either, and will be closed.
      */
-    (void)network->send_control(network->peers, peer, PEERS_CONTROL_ADDRESS, control,
-                                ADDRESS_URL_AT + url_bytes + urls_bytes);
+    (void)peers_network_send_control(&node->options.network, peer, PEERS_CONTROL_ADDRESS, control,
+                                     ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
 
 /* Decodes a PEERS_CONTROL_ADDRESS message. Returns MS_EPROTO if the message is malformed. */
@@ -160,31 +159,30 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct node_addr
     return MS_OK;
 }
 
-void raftd_node_handle_address(struct raftd_node *node, node_id from, const uint8_t *data,
-                               size_t len_bytes)
+int raftd_node_handle_address(struct raftd_node *node, node_id from, const uint8_t *data,
+                              size_t len_bytes)
 {
     struct node_address *address;
     struct node_address advertised = {.id = from};
 
     if (parse_address(data, len_bytes, &advertised) != MS_OK) {
-        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
-        return;
+        return MS_EPROTO;
     }
     address = address_for(node, from);
     if (address == NULL) {
-        return; /* All slots are in use. A later membership change frees the stale ones. */
+        return MS_OK; /* All slots are in use. A later membership change frees the stale ones. */
     }
     *address = advertised;
     if (node->phase == NODE_RUNNING) { /* Otherwise the contacts are set when the core starts. */
         raftd_node_set_contacts(node);
     }
+    return MS_OK;
 }
 
 /* ---- address gossip ---- */
 
 static void broadcast_address(struct raftd_node *node, const struct node_address *address)
 {
-    const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
     const size_t url_bytes = strlen(address->url);
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
@@ -195,16 +193,16 @@ static void broadcast_address(struct raftd_node *node, const struct node_address
         const node_id to = conf->members[i].id;
 
         if (to != node->config.id && to != address->id) {
-            (void)network->send_control(network->peers, to, PEERS_CONTROL_ADDRESS_GOSSIP, control,
-                                        /* The next gossip interval retries. */
-                                        ADDRESS_URL_AT + url_bytes);
+            (void)peers_network_send_control(&node->options.network, to,
+                                             PEERS_CONTROL_ADDRESS_GOSSIP, control,
+                                             /* The next gossip interval retries. */
+                                             ADDRESS_URL_AT + url_bytes);
         }
     }
 }
 
 void raftd_node_send_gossip(struct raftd_node *node)
 {
-    const struct peers_network *network = &node->options.network;
     const struct ms_conf_state *conf = &node->admission.conf;
 
     if (node->now.ns < node->gossip_at.ns) {
@@ -219,28 +217,25 @@ void raftd_node_send_gossip(struct raftd_node *node)
          * correct one.
          */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
-            network->is_connected(network->peers, address->id)) {
+            peers_network_is_connected(&node->options.network, address->id)) {
             broadcast_address(node, address);
         }
     }
 }
 
-void raftd_node_handle_gossip(struct raftd_node *node, node_id from, const uint8_t *data,
-                              size_t len_bytes)
+int raftd_node_handle_gossip(struct raftd_node *node, const uint8_t *data, size_t len_bytes)
 {
-    const struct peers_network *network = &node->options.network;
     const size_t url_bytes = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
     struct node_address *address;
     node_id id;
 
     if (url_bytes == 0 || url_bytes >= MS_PEER_URL_BYTES ||
         !member_context_is_text(data + ADDRESS_URL_AT, url_bytes, false)) {
-        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
-        return;
+        return MS_EPROTO;
     }
     id = ms_le_get_u64(data);
-    if (id == node->config.id || network->is_connected(network->peers, id)) {
-        return;
+    if (id == node->config.id || peers_network_is_connected(&node->options.network, id)) {
+        return MS_OK;
     }
     address = address_for(node, id);
     if (address != NULL) {
@@ -248,4 +243,5 @@ void raftd_node_handle_gossip(struct raftd_node *node, node_id from, const uint8
         address->url[url_bytes] = '\0';
         raftd_node_set_contacts(node);
     }
+    return MS_OK;
 }

@@ -47,7 +47,6 @@ enum ms_log_space_level raftd_node_peer_space(const struct raftd_node *node, nod
  */
 static bool quorum_blocked_at(const struct raftd_node *node, enum ms_log_space_level level)
 {
-    const struct peers_network *network = &node->options.network;
     struct raft_status status;
     size_t voters = 0;
     size_t affected = 0;
@@ -63,7 +62,8 @@ static bool quorum_blocked_at(const struct raftd_node *node, enum ms_log_space_l
         voters++;
         if (raftd_node_peer_space(node, id) >= level) {
             affected++;
-        } else if (id == node->config.id || network->is_connected(network->peers, id)) {
+        } else if (id == node->config.id ||
+                   peers_network_is_connected(&node->options.network, id)) {
             available++;
         }
     }
@@ -106,7 +106,6 @@ enum ms_log_space_level raftd_node_local_space(const struct raftd_node *node)
  */
 static bool others_form_quorum(const struct raftd_node *node)
 {
-    const struct peers_network *network = &node->options.network;
     struct raft_conf_state conf;
     size_t available = 0;
 
@@ -114,7 +113,7 @@ static bool others_form_quorum(const struct raftd_node *node)
     for (size_t i = 0; i < conf.voters.count; i++) {
         const node_id id = conf.voters.ids[i];
 
-        if (id != node->config.id && network->is_connected(network->peers, id) &&
+        if (id != node->config.id && peers_network_is_connected(&node->options.network, id) &&
             raftd_node_peer_space(node, id) == MS_LOG_SPACE_OK) {
             available++;
         }
@@ -157,12 +156,11 @@ bool raftd_node_drops_append(struct raftd_node *node, const struct raft_message 
 
 void raftd_node_send_space(struct raftd_node *node, node_id peer)
 {
-    const struct peers_network *network = &node->options.network;
     const uint8_t control = (uint8_t)node->space.sent_level;
 
-    if (network->send_control(network->peers, peer, PEERS_CONTROL_DISK_SPACE, &control,
-                              sizeof(control)) != MS_OK &&
-        network->is_connected(network->peers, peer)) {
+    if (peers_network_send_control(&node->options.network, peer, PEERS_CONTROL_DISK_SPACE, &control,
+                                   sizeof(control)) != MS_OK &&
+        peers_network_is_connected(&node->options.network, peer)) {
         node->space.resend_level = true;
     }
 }
@@ -208,18 +206,18 @@ void raftd_node_clear_peer_space(struct raftd_node *node, node_id peer)
     }
 }
 
-void raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_t *data,
-                             size_t len_bytes)
+int raftd_node_handle_space(struct raftd_node *node, node_id from, const uint8_t *data,
+                            size_t len_bytes)
 {
     struct node_space *space = &node->space;
 
     if (len_bytes != 1 || data[0] > MS_LOG_SPACE_FULL) {
-        ms_log(MS_LOG_WARN, "malformed peer control message", MS_F_U64("member", from));
-        return;
+        return MS_EPROTO;
     }
     raftd_node_clear_peer_space(node, from);
     if (data[0] != MS_LOG_SPACE_OK && space->count < MS_STATUS_MEMBERS_MAX) {
         space->low_peers[space->count++] =
             (struct node_peer_space){.id = from, .level = (enum ms_log_space_level)data[0]};
     }
+    return MS_OK;
 }

@@ -36,3 +36,11 @@ const struct snapshot_conf *snapshot_conf_of(const struct raft_snapshot *snapsho
 {
     return (const struct snapshot_conf *)snapshot->data;
 }
+
+int snapshot_conf_decode(const struct raft_snapshot *snapshot, struct membership *out)
+{
+    const struct snapshot_conf *conf = snapshot_conf_of(snapshot);
+
+    return conf == NULL ? MS_ECORRUPT
+                        : membership_decode(out, snapshot->index, conf->bytes, conf->len_bytes);
+}

@@ -66,3 +66,11 @@ Test(snapshot_conf, conf_is_sent_with_snapshot_offer)
     raft_message_release(&heap, &message);
     raft_message_release(&heap, &decoded);
 }
+
+Test(snapshot_conf, snapshot_without_membership_cannot_be_decoded)
+{
+    const struct raft_snapshot snapshot = {.index = 7, .term = 1};
+    struct membership membership;
+
+    cr_assert_eq(snapshot_conf_decode(&snapshot, &membership), MS_ECORRUPT);
+}
