@@ -62,7 +62,9 @@ static uint64_t advertised_data_id(void *ctx, node_id peer)
 
 static const char *advertised_client_urls(void *ctx, node_id peer)
 {
-    return raftd_node_client_urls(ctx, peer);
+    struct raftd_node *node = ctx;
+
+    return address_book_client_urls(&node->addresses, peer);
 }
 
 /* Returns true if the change removes this node or demotes it to a learner. */

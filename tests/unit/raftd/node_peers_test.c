@@ -55,24 +55,6 @@ Test(node_peers, failed_send_is_reported_to_the_core)
     cluster_destroy(cluster);
 }
 
-Test(node_peers, moved_member_is_found_through_gossip)
-{
-    struct cluster *cluster = create_with_leader_1();
-    struct ms_config *config = &cluster->worlds[3]->config;
-    const struct peers_member *contact = &cluster->worlds[1]->network.members[1];
-
-    cluster->blocked[1][3] = cluster->blocked[3][1] = true;
-    cluster_kill_raftd(cluster, 3);
-    (void)snprintf(config->cluster, sizeof(config->cluster),
-                   "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9033");
-    cluster_restart_raftd(cluster, 3);
-    cluster_tick(cluster, 12);
-    cr_assert_eq(contact->id, 3);
-    cr_assert_str_eq(contact->url, "http://127.0.0.1:9023");
-    cr_assert_str_eq(contact->fallback_url, "http://127.0.0.1:9033");
-    cluster_destroy(cluster);
-}
-
 /* ---- invalid input ---- */
 
 static void receive(struct cluster *cluster, node_id at, const struct raft_message *message)

@@ -1,10 +1,5 @@
 /*
- * Tracks the peer URLs and client URLs that members advertise.
- *
- * The membership alone is not enough. A lagging or new member must respond to a leader that is not
- * yet in its membership. A member may have moved away from its recorded URL. Client URLs are known
- * only to the member itself. Each node therefore sends a PEERS_CONTROL_ADDRESS control message on
- * every new connection:
+ * Each node sends a PEERS_CONTROL_ADDRESS control message on every new connection:
  *
  *   offset size (little-endian)
  *        0    8  conf_index of the sender's membership
@@ -17,20 +12,29 @@
  *        0    8  id of the moved member
  *        8    .  peer URL of the moved member
  */
+#include "raftd/address_book.h"
+
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/config/client_urls.h"
 #include "common/le.h"
 #include "common/log.h"
-#include "raftd/node_private.h"
 
 #define ADDRESS_URL_AT 8u
 
-static struct node_address *find_address(struct raftd_node *node, node_id id)
+void address_book_init(struct address_book *book, const struct ms_config *config,
+                       const struct peers_network *network, const struct admission *admission)
+{
+    *book = (struct address_book){.network = network, .admission = admission};
+    ms_client_urls_of(config, book->client_urls);
+}
+
+static struct member_address *find_address(struct address_book *book, node_id id)
 {
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        if (node->addresses[i].id == id) {
-            return &node->addresses[i];
+        if (book->addresses[i].id == id) {
+            return &book->addresses[i];
         }
     }
     return NULL;
@@ -40,14 +44,14 @@ static struct node_address *find_address(struct raftd_node *node, node_id id)
  * Returns the address slot of a member, allocating an empty slot if needed. Returns NULL if all
  * slots are in use.
  */
-static struct node_address *address_for(struct raftd_node *node, node_id id)
+static struct member_address *address_for(struct address_book *book, node_id id)
 {
-    struct node_address *address = find_address(node, id);
+    struct member_address *address = find_address(book, id);
 
     if (address == NULL) {
-        address = find_address(node, 0);
+        address = find_address(book, 0);
         if (address != NULL) {
-            *address = (struct node_address){.id = id};
+            *address = (struct member_address){.id = id};
         }
     }
     return address;
@@ -58,7 +62,7 @@ static struct node_address *address_for(struct raftd_node *node, node_id id)
  * membership is newer than this node's, the advertised URL becomes the primary URL. Otherwise it
  * becomes the fallback URL.
  */
-static size_t merge_address(const struct node_address *address, bool is_newer,
+static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
 {
     struct peers_member *contact = contacts;
@@ -82,25 +86,26 @@ static size_t merge_address(const struct node_address *address, bool is_newer,
     return count;
 }
 
-void raftd_node_set_contacts(struct raftd_node *node)
+void address_book_update(struct address_book *book, raft_index conf_index,
+                         struct status_writer *status_writer)
 {
-    const struct peers_network *network = &node->options.network;
+    const struct peers_network *network = book->network;
     struct peers_member contacts[ADMISSION_CONTACTS_MAX];
-    size_t count = admission_contacts(&node->admission, contacts);
+    size_t count = admission_contacts(book->admission, contacts);
     struct ms_err err;
 
     for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        struct node_address *address = &node->addresses[i];
-        const bool is_newer = address->conf_index > node->membership.index;
+        struct member_address *address = &book->addresses[i];
+        const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Use admission.conf, because node->membership lacks some initial members until all
+         * Use admission.conf, because the applied membership lacks some initial members until all
          * bootstrap entries are applied.
          */
         if (address->id != 0 &&
-            (is_newer || membership_find(&node->admission.conf, address->id) != NULL)) {
+            (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {
             count = merge_address(address, is_newer, contacts, count);
-            status_writer_set_fallback_client_urls(&node->status_writer, address->id,
+            status_writer_set_fallback_client_urls(status_writer, address->id,
                                                    address->client_urls);
         } else {
             address->id = 0;
@@ -111,38 +116,35 @@ void raftd_node_set_contacts(struct raftd_node *node)
     }
 }
 
-const char *raftd_node_client_urls(const struct raftd_node *node, node_id id)
+const char *address_book_client_urls(struct address_book *book, node_id id)
 {
-    if (id == node->config.id) {
-        return node->client_urls;
+    const struct member_address *address = find_address(book, id);
+
+    if (id == book->admission->self) {
+        return book->client_urls;
     }
-    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
-        if (node->addresses[i].id == id) {
-            return node->addresses[i].client_urls;
-        }
-    }
-    return "";
+    return address != NULL ? address->client_urls : "";
 }
 
-void raftd_node_send_address(struct raftd_node *node, node_id peer)
+void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index)
 {
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
-    size_t url_bytes = strlen(node->admission.own_url) + 1;
-    size_t urls_bytes = strlen(node->client_urls);
+    size_t url_bytes = strlen(book->admission->own_url) + 1;
+    size_t urls_bytes = strlen(book->client_urls);
 
-    ms_le_put_u64(control, node->membership.index);
-    memcpy(control + ADDRESS_URL_AT, node->admission.own_url, url_bytes);
-    memcpy(control + ADDRESS_URL_AT + url_bytes, node->client_urls, urls_bytes);
+    ms_le_put_u64(control, conf_index);
+    memcpy(control + ADDRESS_URL_AT, book->admission->own_url, url_bytes);
+    memcpy(control + ADDRESS_URL_AT + url_bytes, book->client_urls, urls_bytes);
     /*
      * A failure is ignored. A connection whose buffer cannot hold this message cannot hold Raft
      * messages either, and will be closed.
      */
-    (void)peers_network_send_control(&node->options.network, peer, PEERS_CONTROL_ADDRESS, control,
+    (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_ADDRESS, control,
                                      ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
 
 /* Decodes a PEERS_CONTROL_ADDRESS message. Returns MS_EPROTO if the message is malformed. */
-static int parse_address(const uint8_t *data, size_t len_bytes, struct node_address *out)
+static int parse_address(const uint8_t *data, size_t len_bytes, struct member_address *out)
 {
     size_t left = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
     const uint8_t *url = data + ADDRESS_URL_AT;
@@ -159,31 +161,28 @@ static int parse_address(const uint8_t *data, size_t len_bytes, struct node_addr
     return MS_OK;
 }
 
-int raftd_node_handle_address(struct raftd_node *node, node_id from, const uint8_t *data,
-                              size_t len_bytes)
+int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
+                                size_t len_bytes)
 {
-    struct node_address *address;
-    struct node_address advertised = {.id = from};
+    struct member_address *address;
+    struct member_address advertised = {.id = from};
 
     if (parse_address(data, len_bytes, &advertised) != MS_OK) {
         return MS_EPROTO;
     }
-    address = address_for(node, from);
+    address = address_for(book, from);
     if (address == NULL) {
-        return MS_OK; /* All slots are in use. A later membership change frees the stale ones. */
+        return MS_EDROPPED; /* A later membership change frees the stale slots. */
     }
     *address = advertised;
-    if (node->phase == NODE_RUNNING) { /* Otherwise the contacts are set when the core starts. */
-        raftd_node_set_contacts(node);
-    }
     return MS_OK;
 }
 
 /* ---- address gossip ---- */
 
-static void broadcast_address(struct raftd_node *node, const struct node_address *address)
+static void broadcast_address(struct address_book *book, const struct member_address *address)
 {
-    const struct ms_conf_state *conf = &node->admission.conf;
+    const struct ms_conf_state *conf = &book->admission->conf;
     const size_t url_bytes = strlen(address->url);
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES];
 
@@ -192,41 +191,42 @@ static void broadcast_address(struct raftd_node *node, const struct node_address
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const node_id to = conf->members[i].id;
 
-        if (to != node->config.id && to != address->id) {
-            (void)peers_network_send_control(&node->options.network, to,
-                                             PEERS_CONTROL_ADDRESS_GOSSIP, control,
-                                             /* The next gossip interval retries. */
+        if (to != book->admission->self && to != address->id) {
+            /* If this fails, the next gossip interval retries. */
+            (void)peers_network_send_control(book->network, to, PEERS_CONTROL_ADDRESS_GOSSIP,
+                                             control,
+
                                              ADDRESS_URL_AT + url_bytes);
         }
     }
 }
 
-void raftd_node_send_gossip(struct raftd_node *node)
+void address_book_send_gossip(struct address_book *book, struct ms_instant now)
 {
-    const struct ms_conf_state *conf = &node->admission.conf;
+    const struct ms_conf_state *conf = &book->admission->conf;
 
-    if (node->now.ns < node->gossip_at.ns) {
+    if (now.ns < book->gossip_at.ns) {
         return;
     }
-    node->gossip_at = ms_clock_add_ms(node->now, node->config.election_timeout_ms);
+    book->gossip_at = ms_clock_add_ms(now, book->admission->election_timeout_ms);
     for (uint32_t i = 0; i < conf->member_count; i++) {
-        const struct node_address *address = find_address(node, conf->members[i].id);
+        const struct member_address *address = find_address(book, conf->members[i].id);
 
         /*
          * Gossip only about connected members. Any other address may be stale and could replace a
          * correct one.
          */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
-            peers_network_is_connected(&node->options.network, address->id)) {
-            broadcast_address(node, address);
+            peers_network_is_connected(book->network, address->id)) {
+            broadcast_address(book, address);
         }
     }
 }
 
-int raftd_node_handle_gossip(struct raftd_node *node, const uint8_t *data, size_t len_bytes)
+int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes)
 {
     const size_t url_bytes = len_bytes > ADDRESS_URL_AT ? len_bytes - ADDRESS_URL_AT : 0;
-    struct node_address *address;
+    struct member_address *address;
     node_id id;
 
     if (url_bytes == 0 || url_bytes >= MS_PEER_URL_BYTES ||
@@ -234,14 +234,14 @@ int raftd_node_handle_gossip(struct raftd_node *node, const uint8_t *data, size_
         return MS_EPROTO;
     }
     id = ms_le_get_u64(data);
-    if (id == node->config.id || peers_network_is_connected(&node->options.network, id)) {
-        return MS_OK;
+    if (id == book->admission->self || peers_network_is_connected(book->network, id)) {
+        return MS_EDROPPED;
     }
-    address = address_for(node, id);
-    if (address != NULL) {
-        memcpy(address->url, data + ADDRESS_URL_AT, url_bytes);
-        address->url[url_bytes] = '\0';
-        raftd_node_set_contacts(node);
+    address = address_for(book, id);
+    if (address == NULL) {
+        return MS_EDROPPED;
     }
+    memcpy(address->url, data + ADDRESS_URL_AT, url_bytes);
+    address->url[url_bytes] = '\0';
     return MS_OK;
 }

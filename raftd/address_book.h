@@ -1,0 +1,68 @@
+/*
+ * Address book: tracks the peer URLs and client URLs that members advertise.
+ *
+ * The membership alone is not enough. A lagging or new member must respond to a leader that is not
+ * yet in its membership. A member may have moved away from its recorded URL. Client URLs are known
+ * only to the member itself. The address book combines both sources into the list of members that
+ * the peer transport connects to.
+ */
+#ifndef METASTORE_RAFTD_ADDRESS_BOOK_H
+#define METASTORE_RAFTD_ADDRESS_BOOK_H
+
+#include "raftd/member/admission.h"
+#include "raftd/status_writer.h"
+
+/* The peer URL and client URLs that a member advertised for itself. */
+struct member_address {
+    node_id id;            /* 0 if the slot is unused. */
+    raft_index conf_index; /* Index of the sender's membership when it sent the address. */
+    char url[MS_PEER_URL_BYTES];
+    char client_urls[MS_CLIENT_URLS_BYTES];
+};
+
+struct address_book {
+    const struct peers_network *network;
+    const struct admission *admission;      /* Provides this node's id and URL, and the members. */
+    char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
+    struct member_address addresses[MS_STATUS_MEMBERS_MAX];
+    struct ms_instant gossip_at; /* Time at which to send the next address gossip. */
+};
+
+/* Initializes an empty address book. network and admission must outlive it. */
+void address_book_init(struct address_book *book, const struct ms_config *config,
+                       const struct peers_network *network, const struct admission *admission);
+
+/*
+ * Drops the addresses of former members, tells the peer transport whom to connect to, and publishes
+ * the advertised client URLs. conf_index is the index of this node's membership. Call it after the
+ * membership or an address changes.
+ */
+void address_book_update(struct address_book *book, raft_index conf_index,
+                         struct status_writer *status_writer);
+
+/* Returns the client URLs that a member advertised, or "" if they are unknown. */
+const char *address_book_client_urls(struct address_book *book, node_id id);
+
+/* Sends this node's peer URL, client URLs and membership index to a newly connected peer. */
+void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index);
+
+/*
+ * Records the addresses that a peer advertised. Returns MS_EPROTO if the message is malformed, or
+ * MS_EDROPPED if the address book is full.
+ */
+int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,
+                                size_t len_bytes);
+
+/*
+ * Gossips the addresses of members that have moved, at most once per election timeout. Call it on
+ * every tick.
+ */
+void address_book_send_gossip(struct address_book *book, struct ms_instant now);
+
+/*
+ * Records the gossiped address of a third member. Returns MS_EPROTO if the message is malformed, or
+ * MS_EDROPPED if that member is already connected or the address book is full.
+ */
+int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
+
+#endif
