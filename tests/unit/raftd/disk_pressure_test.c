@@ -31,7 +31,7 @@ static void expect_proposals_lost(struct world *world)
     cr_assert_eq(message.type, MS_IPC_PROPOSALS_LOST);
 }
 
-Test(node_space, stalled_leader_defers_puts_but_serves_deletes_and_reads)
+Test(disk_pressure, stalled_leader_defers_puts_but_serves_deletes_and_reads)
 {
     struct cluster *cluster = cluster_led_by_first();
     struct world *leader = cluster->worlds[1];
@@ -52,7 +52,7 @@ Test(node_space, stalled_leader_defers_puts_but_serves_deletes_and_reads)
     cluster_destroy(cluster);
 }
 
-Test(node_space, stalled_leader_defers_forwarded_puts)
+Test(disk_pressure, stalled_leader_defers_forwarded_puts)
 {
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;
@@ -65,7 +65,7 @@ Test(node_space, stalled_leader_defers_forwarded_puts)
     cluster_destroy(cluster);
 }
 
-Test(node_space, stalled_follower_falls_behind_alone_and_catches_up)
+Test(disk_pressure, stalled_follower_falls_behind_alone_and_catches_up)
 {
     struct cluster *cluster = cluster_led_by_first();
     uint64_t op;

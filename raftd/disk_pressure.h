@@ -1,0 +1,94 @@
+/*
+ * Disk pressure: decides whether the local node and a quorum have enough disk space for a command.
+ *
+ * A follower that is low on disk space falls behind if the other voters form a quorum. If the
+ * quorum depends on members that are low on space, the leader rejects commands that grow the store.
+ * Otherwise those members would fill their disks, and not even a delete could be committed.
+ *
+ * A write stall is a temporary shortage that storaged resolves by itself. raftd buffers nothing
+ * during the stall: the apids propose again, and the leader resends its entries. No log write is
+ * outstanding, so the disk is not reported as stalled. Reads, deletes and lease renewals continue.
+ */
+#ifndef METASTORE_RAFTD_DISK_PRESSURE_H
+#define METASTORE_RAFTD_DISK_PRESSURE_H
+
+#include "raftd/peer/peers.h"
+#include "raftd/storage/log_client.h"
+
+struct peer_space {
+    node_id id;
+    enum ms_log_space_level level;
+};
+
+/*
+ * Disk space levels of this node and its peers. A peer's level is the one reported on its current
+ * connection.
+ */
+struct disk_pressure {
+    node_id self;
+    const struct peers_network *network;
+    const struct log_client
+        *log; /* Provides the level and the write stall that storaged reports. */
+    /* Peers that are low on or out of disk space. */
+    struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
+    size_t count;
+    /*
+     * Best disk space level that any quorum has. Always MS_LOG_SPACE_OK unless this node is the
+     * leader.
+     */
+    enum ms_log_space_level quorum_level;
+    /* Local disk space level that was last sent to the peers. */
+    enum ms_log_space_level sent_level;
+    bool resend_level; /* True if sending the local level to a connected peer failed. */
+    /* Bytes of store-growing entries received since the local disk became low on space. */
+    uint64_t low_space_bytes;
+    bool drops_appends; /* True while this follower drops appends for lack of disk space. */
+};
+
+/* Initializes the state with every disk at MS_LOG_SPACE_OK. network and log must outlive it. */
+void disk_pressure_init(struct disk_pressure *disk, node_id self,
+                        const struct peers_network *network, const struct log_client *log);
+
+/*
+ * Returns true if there is enough disk space to propose the command, both locally and, on a leader,
+ * on a quorum.
+ */
+bool disk_pressure_has_space(const struct disk_pressure *disk, const uint8_t *command,
+                             size_t len_bytes);
+
+/* Returns true if the command must wait until storaged's write stall ends. */
+bool disk_pressure_write_stalled(const struct disk_pressure *disk, const uint8_t *command,
+                                 size_t len_bytes);
+
+/*
+ * Returns true if this follower must drop the MsgApp because of a write stall or low disk space.
+ * The follower then falls behind, but keeps enough space to install a snapshot later.
+ */
+bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *raft,
+                                const struct membership *membership,
+                                const struct raft_message *append);
+
+/* Returns the local disk space level, which is MS_LOG_SPACE_FULL while the node drops appends. */
+enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *disk);
+
+/* Returns the disk space level that a peer last reported. */
+enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *disk, node_id peer);
+
+/*
+ * Recomputes the quorum's disk space level, and sends the local level to the members in conf if it
+ * changed. Call it in every iteration of a running node.
+ */
+void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, bool is_leader,
+                          const struct ms_conf_state *conf);
+
+/* Sends the local level to a newly connected peer, unless the level is MS_LOG_SPACE_OK. */
+void disk_pressure_peer_connected(struct disk_pressure *disk, node_id peer);
+
+/* Records the level that a peer reported. Returns MS_EPROTO if the message is malformed. */
+int disk_pressure_handle_report(struct disk_pressure *disk, node_id from, const uint8_t *data,
+                                size_t len_bytes);
+
+/* Clears a peer's recorded level. Call it when the peer is down or has reconnected. */
+void disk_pressure_clear_peer(struct disk_pressure *disk, node_id peer);
+
+#endif
