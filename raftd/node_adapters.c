@@ -50,7 +50,9 @@ static bool is_established(void *ctx)
 
 static bool peer_is_active(void *ctx, node_id peer)
 {
-    return raftd_node_peer_is_active(ctx, peer);
+    const struct raftd_node *node = ctx;
+
+    return health_peer_is_active(&node->health, peer, node->now);
 }
 
 static uint64_t advertised_data_id(void *ctx, node_id peer)

@@ -88,18 +88,3 @@ Test(node_time, lease_reads_keep_the_timeout)
     cr_assert_eq(cluster_status(cluster, 2).leader, 1);
     cluster_destroy(cluster);
 }
-
-Test(node_time, peer_is_active_while_messages_arrive)
-{
-    struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
-    struct raftd_node *node = cluster->worlds[1]->node;
-
-    cr_assert(raftd_node_peer_is_active(node, 2));
-    cr_assert_not(raftd_node_peer_is_active(node, 4), "an unknown peer must not be active");
-    for (unsigned i = 0; i < 11; i++) { /* Tick only node 1, for longer than an election timeout. */
-        world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-    }
-    cr_assert(cluster->worlds[1]->network.connected[2], "the connection must still be open");
-    cr_assert_not(raftd_node_peer_is_active(node, 2));
-    cluster_destroy(cluster);
-}

@@ -16,7 +16,7 @@ static struct cluster *with_learner(void)
     return cluster;
 }
 
-Test(node_health, non_campaigning_nodes_forget_silent_leader)
+Test(health, non_campaigning_nodes_forget_silent_leader)
 {
     struct cluster *cluster = with_learner();
 
@@ -36,7 +36,7 @@ Test(node_health, non_campaigning_nodes_forget_silent_leader)
     cluster_destroy(cluster);
 }
 
-Test(node_health, healthy_nodes_report_stalled_quorum)
+Test(health, healthy_nodes_report_stalled_quorum)
 {
     struct cluster *cluster = with_learner();
 
@@ -53,7 +53,7 @@ Test(node_health, healthy_nodes_report_stalled_quorum)
     cluster_destroy(cluster);
 }
 
-Test(node_health, slow_quorum_is_not_reported_as_stalled)
+Test(health, slow_quorum_is_not_reported_as_stalled)
 {
     struct cluster *cluster = with_learner();
 
@@ -70,7 +70,7 @@ Test(node_health, slow_quorum_is_not_reported_as_stalled)
     cluster_destroy(cluster);
 }
 
-Test(node_health, initial_member_is_ready_only_after_data_ids_are_registered)
+Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -88,7 +88,7 @@ Test(node_health, initial_member_is_ready_only_after_data_ids_are_registered)
     cluster_destroy(cluster);
 }
 
-Test(node_health, leader_with_diverged_log_is_not_followed)
+Test(health, leader_with_diverged_log_is_not_followed)
 {
     struct cluster *cluster = with_learner();
     const struct ms_raft_status status = cluster_status(cluster, 2);
@@ -110,7 +110,7 @@ Test(node_health, leader_with_diverged_log_is_not_followed)
     cluster_destroy(cluster);
 }
 
-Test(node_health, leader_with_lower_commit_index_is_not_followed)
+Test(health, leader_with_lower_commit_index_is_not_followed)
 {
     struct cluster *cluster = with_learner();
     const struct ms_raft_status status = cluster_status(cluster, 2);
@@ -135,5 +135,23 @@ Test(node_health, leader_with_lower_commit_index_is_not_followed)
         cluster_tick(cluster, 1);
     }
     cr_assert_eq(cluster_status(cluster, 2).leader, 0);
+    cluster_destroy(cluster);
+}
+
+Test(health, peer_is_active_while_messages_arrive)
+{
+    struct cluster *cluster = cluster_create(3);
+    struct raftd_node *node = cluster->worlds[1]->node;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 3);
+    cr_assert(health_peer_is_active(&node->health, 2, node->now));
+    cr_assert_not(health_peer_is_active(&node->health, 4, node->now),
+                  "an unknown peer must not be active");
+    for (unsigned i = 0; i < 11; i++) { /* Tick only node 1, for longer than an election timeout. */
+        world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
+    }
+    cr_assert(cluster->worlds[1]->network.connected[2], "the connection must still be open");
+    cr_assert_not(health_peer_is_active(&node->health, 2, node->now));
     cluster_destroy(cluster);
 }

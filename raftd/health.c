@@ -1,0 +1,191 @@
+/*
+ * The leader and quorum checks count ticks instead of reading the clock. A paused process receives
+ * no messages, and must not treat that pause as a failure of other members.
+ */
+#include "raftd/health.h"
+
+#include "common/clock.h"
+#include "common/log.h"
+
+/*
+ * Election timeouts without a message before a follower forgets its leader. Every node that can
+ * campaign has done so by then.
+ */
+#define SILENT_TIMEOUTS 2u
+
+/*
+ * Election timeouts without a commit before the quorum is reported as stalled. This is longer than
+ * a leader needs to detect its own stalled disk and transfer leadership.
+ */
+#define COMMIT_TIMEOUTS 3u
+
+/*
+ * Updates log_stalled and logs each change. Followers check too, because their clients also wait
+ * for the local disk.
+ */
+static void check_disk(struct health *health, uint64_t waits_ms)
+{
+    const bool stalled = waits_ms > health->config->election_timeout_ms;
+
+    if (stalled && !health->log_stalled) {
+        ms_log(MS_LOG_WARN, "the log disk is stalled: this node cannot persist writes",
+               MS_F_U64("waits_ms", waits_ms));
+    } else if (!stalled && health->log_stalled) {
+        ms_log_plain(MS_LOG_INFO, "the log disk is no longer stalled");
+    }
+    health->log_stalled = stalled;
+}
+
+/*
+ * Forgets a leader that has stopped sending messages. The core forgets a leader only by
+ * campaigning, but learners, joining nodes and nodes with a stalled disk never campaign. Without
+ * this check, their clients would wait forever.
+ */
+static void check_leader(struct health *health, struct raft *raft)
+{
+    if (health->basic->state != RAFT_STATE_FOLLOWER || health->basic->lead == 0) {
+        health->silent_ticks = 0;
+    } else if (++health->silent_ticks > SILENT_TIMEOUTS * health->election_ticks) {
+        ms_log(MS_LOG_WARN, "no messages received from the leader",
+               MS_F_U64("leader", health->basic->lead), MS_F_U64("term", health->basic->term));
+        (void)raft_forget_leader(raft); /* If this fails, the next tick retries. */
+    }
+}
+
+/*
+ * Returns true if entries are waiting for a quorum and neither local lag nor a stalled local disk
+ * is the cause.
+ */
+static bool awaits_majority(const struct health *health)
+{
+    const struct raft_basic_status *basic = health->basic;
+    const raft_index known = health->reads->local_index;
+    const bool lags = known != READ_QUEUE_UNKNOWN && known > basic->commit;
+
+    return basic->lead != 0 && basic->commit < basic->last_index && !lags && !health->log_stalled;
+}
+
+/*
+ * Detects a stalled quorum. Voters with stalled disks still respond to heartbeats, so the leader
+ * stays in place while nothing commits. Heavy load does not trigger this check, because the commit
+ * index still advances under load.
+ */
+static void check_commit(struct health *health)
+{
+    const bool moved = health->basic->commit != health->commit;
+    bool stalled;
+
+    health->commit = health->basic->commit;
+    health->waiting_ticks = !moved && awaits_majority(health) ? health->waiting_ticks + 1 : 0;
+    stalled = health->waiting_ticks > COMMIT_TIMEOUTS * health->election_ticks;
+    if (stalled && !health->quorum_stalled) {
+        ms_log(MS_LOG_WARN,
+               "cannot commit writes: no quorum is persisting entries; check the "
+               "disks of the other voters",
+               MS_F_U64("commit", health->commit),
+               MS_F_U64("last_index", health->basic->last_index));
+    } else if (moved && health->quorum_stalled) {
+        ms_log_plain(MS_LOG_INFO, "a quorum is persisting entries again");
+    }
+    health->quorum_stalled = stalled;
+}
+
+void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms)
+{
+    check_disk(health, log_pending_ms);
+    check_leader(health, raft);
+    check_commit(health);
+}
+
+void health_leader_changed(struct health *health)
+{
+    health->leader_term = health->basic->term;
+    health->local_index_min = health->basic->commit;
+}
+
+/*
+ * Returns true if the MsgApp conflicts with a locally applied entry. The core does not check this.
+ */
+static bool conflicts_with_applied(const struct health *health, const struct raft_message *append,
+                                   raft_index applied)
+{
+    size_t count = append->entries.count;
+    raft_term leader_term;
+    raft_term local_term = 0;
+
+    if (append->index >= applied) {
+        return false;
+    }
+    if (count > applied - append->index) {
+        count = applied - append->index;
+    }
+    leader_term = count > 0 ? append->entries.entries[count - 1].term : append->log_term;
+    return entry_store_term(health->store, append->index + count, &local_term) == MS_OK &&
+           local_term != leader_term;
+}
+
+/*
+ * Returns true if the leader of this term returned a read index below this node's earlier commit
+ * index. Comparing terms cannot detect every divergence, because a cluster that was bootstrapped
+ * twice reuses the same terms.
+ */
+static bool leader_lacks_commits(const struct health *health, raft_term term)
+{
+    return term == health->leader_term && health->reads->local_index < health->local_index_min;
+}
+
+bool health_check_leader_message(struct health *health, const struct raft_message *message,
+                                 raft_index applied)
+{
+    if (message->term < health->basic->term) {
+        return true; /* The core responds to the stale leader with the current term. */
+    }
+    if (message->term == health->diverged_term) {
+        return false;
+    }
+    if (leader_lacks_commits(health, message->term) ||
+        (message->type == RAFT_MSG_APP && conflicts_with_applied(health, message, applied))) {
+        ms_log(MS_LOG_ERROR,
+               "not following the leader because it lacks writes that are committed on this "
+               "node; another member may have lost its data directory; back up this node "
+               "before replacing it",
+               MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
+               MS_F_U64("applied", applied));
+        health->diverged_term = message->term;
+        return false;
+    }
+    health->silent_ticks = 0;
+    return true;
+}
+
+/* A new peer reuses the slot with the oldest time. */
+void health_record_contact(struct health *health, node_id peer, struct ms_instant now)
+{
+    struct peer_contact *slot = &health->last_contact[0];
+
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX && slot->id != peer; i++) {
+        struct peer_contact *candidate = &health->last_contact[i];
+
+        if (candidate->id == peer || candidate->at.ns < slot->at.ns) {
+            slot = candidate;
+        }
+    }
+    slot->id = peer;
+    slot->at = now;
+}
+
+/*
+ * An open connection is not enough, because a connection stays open for a while after the remote
+ * process is suspended or its host is partitioned.
+ */
+bool health_peer_is_active(const struct health *health, node_id peer, struct ms_instant now)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        if (health->last_contact[i].id == peer) {
+            return peers_network_is_connected(health->network, peer) &&
+                   ms_clock_elapsed_ms(health->last_contact[i].at, now) <=
+                       health->config->election_timeout_ms;
+        }
+    }
+    return false;
+}

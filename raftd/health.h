@@ -1,0 +1,61 @@
+/*
+ * Health: detects a stalled disk, a silent leader or peer, a stalled quorum and a diverged log. In
+ * these states the node may be unable to serve requests even though the core reports a leader.
+ */
+#ifndef METASTORE_RAFTD_HEALTH_H
+#define METASTORE_RAFTD_HEALTH_H
+
+#include "common/config/config.h"
+#include "raftd/api/read_queue.h"
+#include "raftd/peer/peers.h"
+#include "raftd/storage/entry_store.h"
+
+struct peer_contact {
+    node_id id; /* 0 if the slot is unused. */
+    struct ms_instant at;
+};
+
+struct health {
+    /* The owner sets these inputs once and zeroes all other fields. The pointers are borrowed. */
+    const struct ms_config *config;
+    const struct peers_network *network;
+    const struct raft_basic_status *basic; /* The core's latest status. */
+    const struct entry_store *store;
+    const struct read_queue *reads;
+    uint64_t election_ticks;
+
+    bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
+    uint64_t silent_ticks; /* Ticks since the last message from the leader. */
+    raft_index commit;     /* Commit index at the last tick. */
+    /* Ticks for which entries were pending and the commit index did not advance. */
+    uint64_t waiting_ticks;
+    bool quorum_stalled;        /* True if waiting_ticks exceeds its limit. */
+    raft_term leader_term;      /* Term of the last known leader. */
+    raft_index local_index_min; /* Commit index at the time that leader became known. */
+    raft_term diverged_term; /* Term whose leader conflicts with locally applied entries, or 0. */
+    struct peer_contact last_contact[MS_STATUS_MEMBERS_MAX]; /* Last message from each peer. */
+};
+
+/*
+ * Updates log_stalled and quorum_stalled, and makes the core forget a silent leader. log_pending_ms
+ * is the age of the oldest unacknowledged log write. Call it on every tick.
+ */
+void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms);
+
+/* Records that a new leader has become known. */
+void health_leader_changed(struct health *health);
+
+/*
+ * Records that a message from a leader arrived. Returns false if the leader's history diverges from
+ * this node's, in which case the core must not receive the message. applied is the applied index.
+ */
+bool health_check_leader_message(struct health *health, const struct raft_message *message,
+                                 raft_index applied);
+
+/* Records that a Raft message from the peer arrived. */
+void health_record_contact(struct health *health, node_id peer, struct ms_instant now);
+
+/* Returns true if the peer is connected and has sent a message within the last election timeout. */
+bool health_peer_is_active(const struct health *health, node_id peer, struct ms_instant now);
+
+#endif
