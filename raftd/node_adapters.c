@@ -89,7 +89,9 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (!node->listening) {
         return MS_EPERM; /* Other members could not connect to this node. */
     }
-    if (removes_own_vote(node, change) && raftd_node_transfer_before_removal(node)) {
+    raft_basic_status(node->raft, &node->basic);
+    if (removes_own_vote(node, change) &&
+        leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
         return MS_EDROPPED; /* The request is retried with the next leader. */
     }
     return raft_propose_conf_change(node->raft, change);

@@ -1,8 +1,6 @@
 /*
- * Tests early campaigns and peer liveness. Leadership transfer, stalled disks and leader leases are
- * tested in node_succession_test.c, node_cluster_test.c and node_lease_test.c.
+ * Tests early campaigns, and leader changes after a leader was deposed or restarted.
  */
-#include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
 
 static struct cluster *create_with_leader_1(enum ms_read_mode read_mode)
@@ -86,5 +84,70 @@ Test(node_time, lease_reads_keep_the_timeout)
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_leader(cluster), 0);
     cr_assert_eq(cluster_status(cluster, 2).leader, 1);
+    cluster_destroy(cluster);
+}
+
+/* Entries that only the old leader has are overwritten by the committed ones (Raft 5.3). */
+Test(node_time, entries_of_a_deposed_leader_are_replaced)
+{
+    struct cluster *cluster = cluster_create(3);
+    uint64_t lost;
+    uint64_t kept;
+    node_id leader;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_isolate(cluster, 1, true);
+    lost = cluster_propose(cluster, 1);
+    cluster_settle(cluster);
+    for (unsigned i = 0; i < 200 && (cluster_leader(cluster) == 1 || cluster_leader(cluster) == 0);
+         i++) {
+        cluster_tick(cluster, 1);
+    }
+    leader = cluster_leader(cluster);
+    cr_assert_neq(leader, 1);
+    cr_assert_neq(leader, 0);
+    kept = cluster_propose(cluster, leader);
+    cluster_settle(cluster);
+    cluster_isolate(cluster, 1, false);
+    cluster_tick(cluster, 3);
+    cluster_assert_equal(cluster);
+    cr_assert_eq(cluster_count_op(cluster, 1, kept), 1);
+    cr_assert_eq(cluster_count_op(cluster, 1, lost), 0);
+    cluster_destroy(cluster);
+}
+
+Test(node_time, restarted_leader_is_reelected_immediately)
+{
+    struct cluster *cluster = cluster_create(3);
+    raft_term term;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 5);
+    term = cluster_status(cluster, 1).term;
+    cluster_kill_raftd(cluster, 1);
+    cluster_restart_raftd(cluster, 1);
+    cluster_settle(cluster);
+    cluster_tick(cluster, 1);
+    cr_assert_eq(cluster_leader(cluster), 1);
+    cr_assert_eq(cluster_status(cluster, 1).term, term + 1);
+    cluster_destroy(cluster);
+}
+
+Test(node_time, follower_restart_causes_no_election)
+{
+    struct cluster *cluster = cluster_create(3);
+    raft_term term;
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 5);
+    term = cluster_status(cluster, 1).term;
+    cluster_kill_raftd(cluster, 2);
+    (void)cluster_propose(cluster, 1);
+    cluster_settle(cluster);
+    cluster_restart_raftd(cluster, 2);
+    cluster_tick(cluster, 5);
+    cr_assert_eq(cluster_leader(cluster), 1);
+    cr_assert_eq(cluster_status(cluster, 1).term, term);
+    cluster_assert_equal(cluster);
     cluster_destroy(cluster);
 }

@@ -1,74 +1,9 @@
 /*
- * Tests leader changes: deposed leaders, restarted leaders and leadership transfer.
+ * Tests leadership transfer at shutdown and on request.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* Entries that only the old leader has are overwritten by the committed ones (Raft 5.3). */
-Test(node_succession, entries_of_a_deposed_leader_are_replaced)
-{
-    struct cluster *cluster = cluster_create(3);
-    uint64_t lost;
-    uint64_t kept;
-    node_id leader;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_isolate(cluster, 1, true);
-    lost = cluster_propose(cluster, 1);
-    cluster_settle(cluster);
-    for (unsigned i = 0; i < 200 && (cluster_leader(cluster) == 1 || cluster_leader(cluster) == 0);
-         i++) {
-        cluster_tick(cluster, 1);
-    }
-    leader = cluster_leader(cluster);
-    cr_assert_neq(leader, 1);
-    cr_assert_neq(leader, 0);
-    kept = cluster_propose(cluster, leader);
-    cluster_settle(cluster);
-    cluster_isolate(cluster, 1, false);
-    cluster_tick(cluster, 3);
-    cluster_assert_equal(cluster);
-    cr_assert_eq(cluster_count_op(cluster, 1, kept), 1);
-    cr_assert_eq(cluster_count_op(cluster, 1, lost), 0);
-    cluster_destroy(cluster);
-}
-
-Test(node_succession, restarted_leader_is_reelected_immediately)
-{
-    struct cluster *cluster = cluster_create(3);
-    raft_term term;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 5);
-    term = cluster_status(cluster, 1).term;
-    cluster_kill_raftd(cluster, 1);
-    cluster_restart_raftd(cluster, 1);
-    cluster_settle(cluster);
-    cluster_tick(cluster, 1);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster_status(cluster, 1).term, term + 1);
-    cluster_destroy(cluster);
-}
-
-Test(node_succession, follower_restart_causes_no_election)
-{
-    struct cluster *cluster = cluster_create(3);
-    raft_term term;
-
-    cr_assert_eq(cluster_await_leader(cluster), 1);
-    cluster_tick(cluster, 5);
-    term = cluster_status(cluster, 1).term;
-    cluster_kill_raftd(cluster, 2);
-    (void)cluster_propose(cluster, 1);
-    cluster_settle(cluster);
-    cluster_restart_raftd(cluster, 2);
-    cluster_tick(cluster, 5);
-    cr_assert_eq(cluster_leader(cluster), 1);
-    cr_assert_eq(cluster_status(cluster, 1).term, term);
-    cluster_assert_equal(cluster);
-    cluster_destroy(cluster);
-}
-
-Test(node_succession, stopping_leader_transfers_leadership)
+Test(leader_transfer, stopping_leader_transfers_leadership)
 {
     struct cluster *cluster = cluster_create(3);
     node_id leader;
@@ -84,7 +19,7 @@ Test(node_succession, stopping_leader_transfers_leadership)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, stopping_leader_repeats_lost_timeout_now)
+Test(leader_transfer, stopping_leader_repeats_lost_timeout_now)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -102,7 +37,7 @@ Test(node_succession, stopping_leader_repeats_lost_timeout_now)
     cluster_destroy(cluster);
 }
 
-Test(node_succession, requested_transfer_repeats_lost_timeout_now)
+Test(leader_transfer, requested_transfer_repeats_lost_timeout_now)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -121,7 +56,7 @@ Test(node_succession, requested_transfer_repeats_lost_timeout_now)
 }
 
 /* Repeating MsgTimeoutNow does not extend the transfer's deadline. */
-Test(node_succession, unsuccessful_transfer_fails_after_election_timeout)
+Test(leader_transfer, unsuccessful_transfer_fails_after_election_timeout)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -140,7 +75,7 @@ Test(node_succession, unsuccessful_transfer_fails_after_election_timeout)
 }
 
 /* The leader tries another voter after repeated requests to the first one fail. */
-Test(node_succession, stopping_leader_tries_another_transferee)
+Test(leader_transfer, stopping_leader_tries_another_transferee)
 {
     struct cluster *cluster = cluster_create(3);
 
@@ -160,7 +95,7 @@ Test(node_succession, stopping_leader_tries_another_transferee)
 }
 
 /* A transferee must not campaign until it has applied a pending membership change. */
-Test(node_succession, stopping_leader_waits_for_transferee_to_apply_change)
+Test(leader_transfer, stopping_leader_waits_for_transferee_to_apply_change)
 {
     struct cluster *cluster = cluster_create(3);
 

@@ -1,0 +1,209 @@
+/*
+ * Chooses the transferee and repeats the request until a transfer finishes or times out.
+ */
+#include "raftd/leader_transfer.h"
+
+#include "common/clock.h"
+#include "common/log.h"
+
+/* Number of unsuccessful requests to one transferee before the leader tries another. */
+#define TRANSFEREE_ATTEMPTS_MAX 2u
+
+/* Minimum number of election timeouts between leadership transfers caused by a full disk. */
+#define FULL_PAUSE_TIMEOUTS 10u
+
+/*
+ * Returns the connected voter with the longest log, or 0 if there is none. last_choice is returned
+ * only if there is no other candidate.
+ */
+static node_id find_transferee(const struct leader_transfer *transfer,
+                               const struct raft_status *status, node_id last_choice)
+{
+    const struct raft_progress_status *best = NULL;
+
+    for (size_t i = 0; i < status->progress_count; i++) {
+        const struct raft_progress_status *member = &status->progress[i];
+
+        if (member->id == transfer->config->id || member->is_learner ||
+            !peers_network_is_connected(transfer->network, member->id)) {
+            continue;
+        }
+        if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
+            disk_pressure_peer_level(transfer->disk, member->id) >=
+                transfer->disk->log->space_level) {
+            continue; /* This member has no more disk space than the leader. */
+        }
+        if (best == NULL || best->id == last_choice) {
+            best = member;
+        } else if (member->id != last_choice && (member->match > best->match ||
+                                                 (member->match == best->match &&
+                                                  member->recent_active && !best->recent_active))) {
+            best = member;
+        }
+    }
+    return best != NULL ? best->id : 0;
+}
+
+static const char *reason_text(enum leader_transfer_reason reason)
+{
+    switch (reason) {
+    case LEADER_TRANSFER_NONE:
+        break;
+    case LEADER_TRANSFER_SHUTTING_DOWN:
+        return "this node is shutting down";
+    case LEADER_TRANSFER_REMOVED:
+        return "this node is no longer a voter";
+    case LEADER_TRANSFER_DISK_STALLED:
+        return "the log disk has been stalled for an election timeout";
+    case LEADER_TRANSFER_DISK_FULL:
+        return "this node is out of disk space";
+    }
+    return "none";
+}
+
+static void begin_transfer(struct leader_transfer *transfer, enum leader_transfer_reason reason,
+                           struct ms_instant now)
+{
+    if (transfer->reason != LEADER_TRANSFER_NONE) {
+        return;
+    }
+    transfer->reason = reason;
+    transfer->since = now;
+    transfer->transferee = 0;
+    transfer->attempts = 0;
+}
+
+static void end_transfer(struct leader_transfer *transfer)
+{
+    transfer->reason = LEADER_TRANSFER_NONE;
+    transfer->transferee = 0;
+}
+
+bool leader_transfer_is_possible(const struct leader_transfer *transfer)
+{
+    return transfer->basic->state == RAFT_STATE_LEADER && !transfer->basic->sole_voter;
+}
+
+/* Asks the best available transferee to campaign. */
+static void request_transfer(struct leader_transfer *transfer, struct raft *raft,
+                             struct ms_instant now)
+{
+    const bool exhausted = transfer->attempts >= TRANSFEREE_ATTEMPTS_MAX;
+    struct raft_status status;
+    node_id to;
+    int rc;
+
+    raft_status(raft, &status);
+    to = find_transferee(transfer, &status, exhausted ? transfer->transferee : 0);
+    if (to == 0) {
+        return;
+    }
+    if (to == status.basic.lead_transferee) {
+        rc = raft_repeat_transfer(raft);
+    } else {
+        rc = raft_transfer_leader(raft, to);
+    }
+    if (rc != MS_OK) {
+        return; /* The next tick retries. */
+    }
+    transfer->attempts = to == transfer->transferee && !exhausted ? transfer->attempts + 1 : 1;
+    transfer->transferee = to;
+    transfer->requested_at = now;
+    ms_log(transfer->reason == LEADER_TRANSFER_DISK_STALLED ? MS_LOG_WARN : MS_LOG_INFO,
+           "transferring leadership", MS_F_U64("to", to), MS_F_U64("term", status.basic.term),
+           MS_F_STR("reason", reason_text(transfer->reason)));
+}
+
+static void advance_transfer(struct leader_transfer *transfer, struct raft *raft,
+                             struct ms_instant now)
+{
+    const uint64_t timeout_ms = transfer->config->election_timeout_ms / 2;
+    /* Time that a transferee gets to become leader before the next request. */
+    const uint64_t retry_ms = transfer->config->heartbeat_interval_ms / 2;
+
+    if (!leader_transfer_is_possible(transfer)) {
+        return;
+    }
+    if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
+        if (transfer->reason == LEADER_TRANSFER_DISK_FULL) {
+            end_transfer(transfer); /* Stay leader, because this node can still serve reads. */
+            return;
+        }
+        ms_log(MS_LOG_WARN, "stepping down as leader", MS_F_U64("term", transfer->basic->term),
+               MS_F_STR("reason", reason_text(transfer->reason)));
+        raft_step_down(raft);
+    } else if (transfer->transferee == 0 ||
+               ms_clock_elapsed_ms(transfer->requested_at, now) >= retry_ms) {
+        request_transfer(transfer, raft, now);
+    }
+}
+
+bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now)
+{
+    if (transfer->removal_term == transfer->basic->term) {
+        /* Try only once per term, because there may be no usable transferee. */
+        return transfer->basic->lead_transferee != 0;
+    }
+    transfer->removal_term = transfer->basic->term;
+    begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
+    advance_transfer(transfer, raft, now);
+    return transfer->transferee != 0;
+}
+
+void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now)
+{
+    end_transfer(transfer);
+    begin_transfer(transfer, LEADER_TRANSFER_SHUTTING_DOWN, now);
+    advance_transfer(transfer, raft, now);
+}
+
+bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now)
+{
+    const uint64_t pause_ms = FULL_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
+
+    return transfer->disk->log->space_level && transfer->reason != LEADER_TRANSFER_DISK_FULL &&
+           transfer->full_since.ns != 0 &&
+           ms_clock_elapsed_ms(transfer->full_since, now) < pause_ms;
+}
+
+/*
+ * Returns true if the leader should transfer leadership because its full disk blocks all writes.
+ * Attempts are rate limited, so that leadership does not rotate constantly when every disk is full.
+ */
+static bool should_transfer_for_full_disk(struct leader_transfer *transfer, struct ms_instant now)
+{
+    if (!transfer->disk->log->space_level || leader_transfer_stays_full(transfer, now)) {
+        return false;
+    }
+    if (transfer->reason != LEADER_TRANSFER_DISK_FULL) {
+        transfer->full_since = now;
+    }
+    return true;
+}
+
+void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, bool disk_stalled,
+                          struct ms_instant now)
+{
+    const bool leads = transfer->basic->state == RAFT_STATE_LEADER;
+
+    if (leads && !transfer->basic->is_voter) {
+        begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
+    } else if (leads && disk_stalled) {
+        begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
+    } else if (leads && should_transfer_for_full_disk(transfer, now)) {
+        begin_transfer(transfer, LEADER_TRANSFER_DISK_FULL, now);
+    } else if (transfer->reason != LEADER_TRANSFER_SHUTTING_DOWN) {
+        end_transfer(transfer);
+    }
+    if (transfer->reason != LEADER_TRANSFER_NONE) {
+        advance_transfer(transfer, raft, now);
+    } else if (transfer->basic->lead_transferee != 0) {
+        /*
+         * Repeat a transfer that the member service started. If memory is exhausted, the next tick
+         * retries.
+         */
+        (void)raft_repeat_transfer(raft);
+    }
+}

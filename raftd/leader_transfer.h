@@ -1,0 +1,73 @@
+/*
+ * Leadership transfer: decides when a leader gives up leadership, and to whom (Raft thesis 3.10).
+ *
+ * A leader transfers leadership when it shuts down gracefully, is removed from the cluster, runs
+ * out of disk space, or has had a stalled disk for an election timeout. A leader with a stalled
+ * disk cannot acknowledge writes, yet its heartbeats prevent an election.
+ *
+ * The leader asks the most up-to-date voter to campaign immediately. It repeats the request and
+ * also tries other voters, because a message may be lost or the transferee may first have to apply
+ * a membership change. If the transfer has not finished after half an election timeout, the leader
+ * steps down. A leader with a full disk stays leader instead, so that it can serve reads.
+ */
+#ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
+#define METASTORE_RAFTD_LEADER_TRANSFER_H
+
+#include "raftd/disk_pressure.h"
+
+/* The reason why this node is transferring leadership. */
+enum leader_transfer_reason {
+    LEADER_TRANSFER_NONE = 0,
+    LEADER_TRANSFER_SHUTTING_DOWN, /* The process is about to exit. */
+    LEADER_TRANSFER_REMOVED,       /* This node is no longer a voter. */
+    LEADER_TRANSFER_DISK_STALLED,  /* storaged has not acknowledged a write for an election timeout.
+                                    */
+    LEADER_TRANSFER_DISK_FULL,     /* The local disk is full, and another member may have space. */
+};
+
+struct leader_transfer {
+    /* The owner sets these inputs once and zeroes all other fields. The pointers are borrowed. */
+    const struct ms_config *config;
+    const struct peers_network *network;
+    const struct raft_basic_status *basic; /* The core's latest status. */
+    const struct disk_pressure *disk;
+
+    enum leader_transfer_reason reason;
+    struct ms_instant since;      /* Start of the current transfer. */
+    struct ms_instant full_since; /* Start of the last transfer caused by a full disk, or 0. */
+    node_id transferee;           /* Member chosen to become leader, or 0 if none is chosen yet. */
+    struct ms_instant requested_at; /* Time of the last request to the transferee. */
+    uint32_t attempts;              /* Consecutive requests to the same transferee. */
+    raft_term removal_term;         /* Last term in which leader_transfer_before_removal tried. */
+};
+
+/* Starts, continues or cancels a transfer, depending on the node's state. Call it on every tick. */
+void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, bool disk_stalled,
+                          struct ms_instant now);
+
+/*
+ * Tries to transfer leadership before the leader proposes its own removal. Returns true if a
+ * transfer is in progress, so that the next leader can remove this node without an outage. Returns
+ * false if no other member can become leader, in which case this node removes itself.
+ */
+bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now);
+
+/*
+ * Starts the transfer that precedes a shutdown. It replaces any other transfer and is never
+ * canceled. raft may be NULL as long as the node has never been the leader.
+ */
+void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
+                                    struct ms_instant now);
+
+/* Returns true if this node is the leader and is not the only voter. */
+bool leader_transfer_is_possible(const struct leader_transfer *transfer);
+
+/*
+ * Returns true if the local disk is full and a recent attempt to transfer leadership found no
+ * member with more space. While it returns false, a retried proposal may still reach another
+ * leader.
+ */
+bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
+
+#endif
