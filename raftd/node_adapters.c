@@ -44,8 +44,9 @@ static bool is_established(void *ctx)
      * after an election.
      */
     raft_basic_status(node->raft, &basic);
-    return basic.term == node->known_term &&
-           ms_clock_elapsed_ms(node->lead_since, node->now) >= node->config.election_timeout_ms;
+    return basic.term == node->election.known_term &&
+           ms_clock_elapsed_ms(node->election.lead_since, node->now) >=
+               node->config.election_timeout_ms;
 }
 
 static bool peer_is_active(void *ctx, node_id peer)

@@ -13,8 +13,8 @@
  *
  * The guarantee depends on three rules that are enforced elsewhere:
  *   - A voter that restarts with the same options honors any guarantee that it may have given
- *     before the restart (node_tick.c).
- *   - A voter that forgets its leader still honors its guarantee (node_peers.c).
+ *     before the restart (election.c).
+ *   - A voter that forgets its leader still honors its guarantee (election.c).
  *   - A leader that sends MsgTimeoutNow has no lease for the rest of the term.
  *
  * The lease is revoked as soon as a leadership transfer starts, because voters ignore their

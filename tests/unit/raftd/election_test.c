@@ -23,7 +23,7 @@ static void report_absent(struct cluster *cluster, node_id to, node_id peer)
     cluster->events[to].node_down(cluster->events[to].ctx, peer);
 }
 
-Test(node_time, absent_leader_is_replaced_without_timeout)
+Test(election, absent_leader_is_replaced_without_timeout)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
 
@@ -39,7 +39,7 @@ Test(node_time, absent_leader_is_replaced_without_timeout)
 }
 
 /* If the first voter in the campaign order cannot win, the next voter campaigns. */
-Test(node_time, next_voter_campaigns_if_first_is_also_down)
+Test(election, next_voter_campaigns_if_first_is_also_down)
 {
     struct cluster *cluster = cluster_create(5);
 
@@ -58,7 +58,7 @@ Test(node_time, next_voter_campaigns_if_first_is_also_down)
 }
 
 /* A firewall rejects one node's connection, while the other nodes still reach the leader. */
-Test(node_time, false_absence_report_causes_no_election)
+Test(election, false_absence_report_causes_no_election)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
     const raft_term term = cluster_status(cluster, 1).term;
@@ -73,7 +73,7 @@ Test(node_time, false_absence_report_causes_no_election)
 }
 
 /* Leader leases require that followers wait for the full election timeout. */
-Test(node_time, lease_reads_keep_the_timeout)
+Test(election, lease_reads_keep_the_timeout)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_LEASE);
 
@@ -88,7 +88,7 @@ Test(node_time, lease_reads_keep_the_timeout)
 }
 
 /* Entries that only the old leader has are overwritten by the committed ones (Raft 5.3). */
-Test(node_time, entries_of_a_deposed_leader_are_replaced)
+Test(election, entries_of_a_deposed_leader_are_replaced)
 {
     struct cluster *cluster = cluster_create(3);
     uint64_t lost;
@@ -116,7 +116,7 @@ Test(node_time, entries_of_a_deposed_leader_are_replaced)
     cluster_destroy(cluster);
 }
 
-Test(node_time, restarted_leader_is_reelected_immediately)
+Test(election, restarted_leader_is_reelected_immediately)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;
@@ -133,7 +133,7 @@ Test(node_time, restarted_leader_is_reelected_immediately)
     cluster_destroy(cluster);
 }
 
-Test(node_time, follower_restart_causes_no_election)
+Test(election, follower_restart_causes_no_election)
 {
     struct cluster *cluster = cluster_create(3);
     raft_term term;

@@ -1,0 +1,144 @@
+/*
+ * Early campaigns begin with a pre-vote, so a needless one does not disrupt the cluster (Raft
+ * thesis 9.6).
+ */
+#include "raftd/election.h"
+
+#include "common/clock.h"
+
+/* Election timeouts for which a node keeps retrying an early campaign. */
+#define EARLY_TIMEOUTS 2u
+
+static void schedule_early_campaign(struct election *election, uint64_t delay_ms,
+                                    struct ms_instant now)
+{
+    election->early_from = ms_clock_add_ms(now, delay_ms);
+    election->early_until =
+        ms_clock_add_ms(now, EARLY_TIMEOUTS * election->config->election_timeout_ms);
+    election->early_due = true;
+}
+
+void election_start(struct election *election, enum election_history history, struct ms_instant now)
+{
+    const struct ms_config *config = election->config;
+
+    election->leaderless_since = now;
+    election->can_vote_at = now;
+    /*
+     * Before the restart, this node may have guaranteed a leader not to vote for another node for
+     * an election timeout (Raft thesis 6.4.1). Guarantees are not persisted, so the node assumes
+     * that it gave one.
+     */
+    if (config->read_mode == MS_READ_LEASE && history == ELECTION_MAY_HAVE_FOLLOWED) {
+        election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
+    }
+    /* In these cases, no other node will campaign before the election timeout. */
+    if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
+        schedule_early_campaign(election, 0, now);
+    }
+}
+
+bool election_track_leader(struct election *election, struct ms_instant now)
+{
+    const struct raft_basic_status *basic = election->basic;
+
+    if (basic->lead == election->known_lead && basic->term == election->known_term) {
+        return false;
+    }
+    if (basic->lead != 0) {
+        election->known_term = basic->term;
+        election->lead_since = now;
+        election->early_until.ns = 0;
+    } else if (election->known_lead != 0) {
+        election->leaderless_since = now;
+    }
+    election->known_lead = basic->lead;
+    return true;
+}
+
+void election_allow_retry(struct election *election)
+{
+    election->early_due = true;
+}
+
+/* Returns the number of voters that campaign before this node when peer is down. */
+static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
+                              node_id peer)
+{
+    uint64_t rank = 0;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct ms_conf_member *member = &conf->members[i];
+
+        if (member->id != peer && member->id < election->config->id &&
+            (member->flags & MS_CONF_VOTER) != 0) {
+            rank++;
+        }
+    }
+    return rank;
+}
+
+/*
+ * If connections to the leader fail with "connection refused", followers do not need to wait for
+ * the election timeout. The voters campaign one after another to avoid a split vote. If the leader
+ * is actually alive and a firewall rejected the connection, the other voters still follow the
+ * leader and the pre-vote fails. With lease reads the node always waits, because the leader lease
+ * depends on the full election timeout.
+ */
+bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
+                        struct ms_instant now)
+{
+    const struct raft_basic_status *basic = election->basic;
+    const uint64_t tick_ms = election->config->heartbeat_interval_ms;
+
+    election->early_due = true;
+    if (basic->lead != peer || basic->state != RAFT_STATE_FOLLOWER || !basic->is_voter ||
+        election->config->read_mode == MS_READ_LEASE ||
+        admission_elections_disabled(election->admission, now)) {
+        return false;
+    }
+    schedule_early_campaign(election, campaign_rank(election, conf, peer) * tick_ms, now);
+    return true;
+}
+
+/*
+ * A sole voter does not wait for the election timeout. It waits only for any leader lease held by a
+ * recently removed voter. The core does not campaign while a configuration change is committed but
+ * not yet applied.
+ */
+bool election_should_campaign(struct election *election, const struct entry_store *store,
+                              struct ms_instant now)
+{
+    const struct raft_basic_status *basic = election->basic;
+    const bool alone = basic->sole_voter && basic->state == RAFT_STATE_FOLLOWER;
+    const bool early = election->early_due && now.ns >= election->early_from.ns &&
+                       now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE;
+
+    if (!(alone || early) || !basic->is_voter || basic->lead != 0 ||
+        now.ns < election->can_vote_at.ns ||
+        admission_elections_disabled(election->admission, now) ||
+        entry_store_has_conf_change(store, basic->applied, basic->commit)) {
+        return false;
+    }
+    election->early_due = false;
+    return true;
+}
+
+void election_give_guarantee(struct election *election, struct ms_instant until)
+{
+    election->can_vote_at = until;
+}
+
+bool election_may_vote(const struct election *election, const struct raft_message *message,
+                       struct ms_instant now)
+{
+    if (admission_elections_disabled(election->admission, now)) {
+        return false;
+    }
+    /*
+     * The previous leader may be re-elected at any time, because it gives up its leader lease
+     * before campaigning.
+     */
+    return message->by_transfer || message->from == election->basic->lead ||
+           now.ns >= election->can_vote_at.ns;
+}
