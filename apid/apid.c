@@ -17,7 +17,7 @@ static bool streams_have_space(void *server, size_t more_bytes)
 }
 
 /* Routes a request to the etcd v3 API, the web console or the REST API. */
-static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
+static void on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     struct apid *apid = ctx;
 

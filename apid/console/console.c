@@ -78,7 +78,7 @@ static struct response response_of(const struct console_file *file)
                              .security_policy = policy};
 }
 
-static struct response page_response(const struct console *console, struct http_exchange exchange)
+static struct response page_response(const struct console *console, struct http_exchange *exchange)
 {
     struct response response = response_of(&console_page);
     char *page = http_alloc(exchange, response.body_bytes);
@@ -105,7 +105,7 @@ static struct response file_response(const struct console *console, struct reque
     return response_error(API_ERROR_NOT_FOUND);
 }
 
-void console_on_request(const struct console *console, struct http_exchange exchange,
+void console_on_request(const struct console *console, struct http_exchange *exchange,
                         const struct request_input *input)
 {
     struct request_text path = input->target;

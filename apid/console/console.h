@@ -31,7 +31,7 @@ void console_init(struct console *console);
 bool console_matches_request(const struct request_input *input);
 
 /* Responds immediately to a request for which console_matches_request() returned true. */
-void console_on_request(const struct console *console, struct http_exchange exchange,
+void console_on_request(const struct console *console, struct http_exchange *exchange,
                         const struct request_input *input);
 
 #endif

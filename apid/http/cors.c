@@ -1,12 +1,14 @@
 /*
- * Cross-origin resource sharing (WHATWG Fetch 3.2, "CORS protocol").
+ * Checks the Origin of requests and adds the CORS headers to responses.
  *
  * Only browsers send an Origin header, so the cost for other clients is a scan of the request
  * headers.
  */
+#include "apid/http/cors.h"
+
 #include <string.h>
 
-#include "apid/http/private.h"
+#include "apid/http/exchange.h"
 
 #define PREFLIGHT_MAX_AGE_S "600"
 
@@ -21,16 +23,11 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 }
 
 /* Returns true if the origin's host equals the request's host, as it does for the web console. */
-static bool is_same_origin(struct http_exchange exchange, struct request_text origin)
+static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
 {
     const char *slash = memrchr(origin.data, '/', origin.len_bytes);
-    struct request_text host = http_header(exchange, ":authority");
+    const struct request_text host = exchange->authority;
 
-    if (!exchange.is_http2) {
-        const h2o_iovec_t authority = ((h2o_req_t *)exchange.request)->input.authority;
-
-        host = (struct request_text){.data = authority.base, .len_bytes = authority.len};
-    }
     return slash != NULL && host.len_bytes > 0 &&
            h2o_memis(slash + 1, (size_t)(origin.data + origin.len_bytes - slash - 1), host.data,
                      host.len_bytes);
@@ -40,9 +37,9 @@ static bool is_same_origin(struct http_exchange exchange, struct request_text or
  * Returns true if the request's Origin is not allowed. Browsers send some writes without a
  * preflight request, so omitting the CORS headers is not enough: the request must be rejected.
  */
-static bool is_disallowed(struct http_exchange exchange)
+static bool is_disallowed(struct http_exchange *exchange)
 {
-    const char *allowed = exchange.server->options.origins;
+    const char *allowed = exchange->connection->server->options.origins;
     struct request_text origin;
 
     if (strcmp(allowed, "*") == 0) {
@@ -53,7 +50,7 @@ static bool is_disallowed(struct http_exchange exchange)
            !is_same_origin(exchange, origin);
 }
 
-bool http_handle_cors(struct http_exchange exchange, const struct request_input *input)
+bool http_handle_cors(struct http_exchange *exchange, const struct request_input *input)
 {
     if (is_disallowed(exchange)) {
         const struct response rejection = response_error(API_ERROR_ORIGIN);
@@ -61,7 +58,7 @@ bool http_handle_cors(struct http_exchange exchange, const struct request_input 
         http_respond(exchange, &rejection);
         return true;
     }
-    if (h2o_memis(input->method.data, input->method.len_bytes, H2O_STRLIT("OPTIONS")) &&
+    if (request_text_equals(input->method, "OPTIONS") &&
         http_header(exchange, "access-control-request-method").data != NULL) {
         http_respond(exchange, &(struct response){.status = 200, .type = RESPONSE_TEXT});
         return true;
@@ -69,17 +66,17 @@ bool http_handle_cors(struct http_exchange exchange, const struct request_input 
     return false;
 }
 
-void http_add_cors(const struct http_server *server, h2o_mem_pool_t *pool,
-                   const h2o_headers_t *request, h2o_headers_t *headers)
+void http_add_cors(const struct http_exchange *exchange, h2o_headers_t *headers)
 {
-    const ssize_t at = h2o_find_header_by_str(request, H2O_STRLIT("origin"), -1);
-    const char *allowed = server->options.origins;
+    const ssize_t at = h2o_find_header_by_str(exchange->headers, H2O_STRLIT("origin"), -1);
+    const char *allowed = exchange->connection->server->options.origins;
+    h2o_mem_pool_t *pool = exchange->pool;
 
     if (at < 0) {
         return;
     }
     if (strcmp(allowed, "*") != 0) {
-        const h2o_iovec_t origin = request->entries[at].value;
+        const h2o_iovec_t origin = exchange->headers->entries[at].value;
 
         if (!is_listed(allowed, origin.base, origin.len)) {
             return;

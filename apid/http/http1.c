@@ -4,13 +4,20 @@
  * libh2o delivers a request only when it is complete, so HTTP/1 can stream responses but not
  * requests.
  */
-#include <assert.h>
-#include <fcntl.h>
+#include "apid/http/http1.h"
+
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
+#include <sys/socket.h>
 
-#include "apid/http/private.h"
+#include <h2o/http1.h>
+
+#include "apid/http/connection.h"
+#include "apid/http/cors.h"
+#include "apid/http/dispatch.h"
+#include "apid/http/exchange.h"
+#include "apid/http/headers.h"
 #include "common/clock.h"
 
 /*
@@ -24,6 +31,12 @@
  * stops and a disconnect is not detected.
  */
 #define READ_AHEAD_BYTES_MAX 65536
+
+/*
+ * A body that exceeds the limit by up to this many bytes is read completely, and the API front end
+ * rejects it. For a larger body, libh2o responds with 413 and closes the connection.
+ */
+#define BODY_SLACK_BYTES ((size_t)4 << 20)
 
 /* Identifies responses that apid generated. libh2o's own responses use a different generator. */
 static h2o_generator_t apid_generator;
@@ -41,39 +54,28 @@ struct replaced_body {
     h2o_iovec_t body;
 };
 
-/* A streaming response. Chunks are sent one at a time, each when libh2o calls on_proceed(). */
-struct http1_stream {
-    h2o_generator_t super;
+/*
+ * One request, allocated in its own pool. The chunks of a streaming response are sent one at a
+ * time, each when libh2o calls on_proceed().
+ *
+ * The connection's protocol_state points to this struct from track() until the request ends.
+ */
+struct http1_exchange {
+    struct http_exchange base;
     h2o_req_t *request;
-    struct http_connection *connection;
-    struct http_attachment *attachment;
-    struct http_send_queue send_queue;
+    /* Input buffer that holds the request while the socket reads ahead, or NULL. */
+    h2o_buffer_t *request_buffer;
+    h2o_generator_t generator;
+    bool detects_disconnect;
     bool has_begun;
     bool is_sending; /* The first chunk in the queue is being written. */
     bool has_ended;
     bool client_disconnected; /* The client has closed the connection. */
 };
 
-struct http_connection *http1_connection_of(h2o_req_t *request)
+static struct http_connection *connection_of(h2o_req_t *request)
 {
     return request->conn->callbacks->get_socket(request->conn)->on_close.data;
-}
-
-/*
- * Closing a socket that has unread input makes the kernel reset the connection, and the client
- * might then never see the response. A duplicate of the socket is therefore kept open, for a
- * bounded time, until the client closes it (RFC 9112 9.6).
- */
-void http_linger_on_close(struct http_connection *connection)
-{
-    if (connection->linger_fd < 0) {
-        connection->linger_fd = fcntl(h2o_socket_get_fd(connection->socket), F_DUPFD_CLOEXEC, 0);
-    }
-}
-
-static struct request_text text_of(h2o_iovec_t bytes)
-{
-    return (struct request_text){.data = bytes.base, .len_bytes = bytes.len};
 }
 
 /*
@@ -89,18 +91,12 @@ static enum framing_defect framing_of(h2o_req_t *request)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-/*
- * Runs when a request ends. Gives libh2o its original input buffer back, with any read-ahead data
- * appended.
- */
-static void restore_request_buffer(void *memory)
+/* Gives libh2o its original input buffer back, with any read-ahead data appended. */
+static void restore_request_buffer(h2o_socket_t *socket, h2o_buffer_t *request_buffer)
 {
-    struct http_connection *connection = *(struct http_connection **)memory;
-    h2o_socket_t *socket = connection->socket;
     h2o_buffer_t *read_ahead = socket->input;
 
-    socket->input = connection->request_buffer;
-    connection->request_buffer = NULL;
+    socket->input = request_buffer;
     if (read_ahead->size > 0) {
         char *buf = h2o_buffer_reserve(&socket->input, read_ahead->size).base;
 
@@ -113,26 +109,52 @@ static void restore_request_buffer(void *memory)
     h2o_buffer_dispose(&read_ahead);
 }
 
+static void on_request_ends(void *memory)
+{
+    struct http_connection *connection = *(struct http_connection **)memory;
+    struct http1_exchange *exchange = connection->protocol_state;
+
+    connection->protocol_state = NULL;
+    http_send_queue_clear(&exchange->base.send_queue);
+    if (exchange->request_buffer != NULL) {
+        restore_request_buffer(connection->socket, exchange->request_buffer);
+    }
+}
+
+/*
+ * Links a request to its connection, and arranges for cleanup when it ends. A request that gets its
+ * complete response immediately needs neither.
+ */
+static void track(struct http1_exchange *exchange)
+{
+    struct http_connection *connection = exchange->base.connection;
+
+    if (connection->protocol_state == NULL) {
+        struct http_connection **owner = h2o_mem_alloc_shared(
+            exchange->base.pool, sizeof(struct http_connection *), on_request_ends);
+
+        *owner = connection;
+        connection->protocol_state = exchange;
+    }
+}
+
 /*
  * Keeps reading from the socket while the request is in progress. The data goes into a separate
  * buffer, because growing the original buffer could move the request.
  */
-static void start_read_ahead(h2o_req_t *request, h2o_socket_cb on_read)
+static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_read)
 {
-    struct http_connection *connection = http1_connection_of(request);
+    h2o_socket_t *socket = exchange->base.connection->socket;
 
-    if (connection->socket->input->size > request->entity.len + READ_AHEAD_BYTES_MAX) {
+    track(exchange);
+    if (socket->input->size > exchange->request->entity.len + READ_AHEAD_BYTES_MAX) {
         return; /* Reading ahead for every pipelined request would grow the buffer without bound. */
     }
-    if (connection->request_buffer == NULL) {
-        struct http_connection **owner = h2o_mem_alloc_shared(
-            &request->pool, sizeof(struct http_connection *), restore_request_buffer);
-
-        *owner = connection;
-        connection->request_buffer = connection->socket->input;
-        h2o_buffer_init(&connection->socket->input, &h2o_socket_buffer_prototype);
+    if (exchange->request_buffer == NULL) {
+        exchange->request_buffer = socket->input;
+        h2o_buffer_init(&socket->input, &h2o_socket_buffer_prototype);
     }
-    h2o_socket_read_start(connection->socket, on_read);
+    h2o_socket_read_start(socket, on_read);
 }
 
 /*
@@ -147,30 +169,41 @@ static void on_read_ahead(h2o_socket_t *socket, const char *error)
 
 static int on_request(h2o_handler_t *self, h2o_req_t *request)
 {
-    struct http_connection *connection = http1_connection_of(request);
+    struct http_connection *connection = connection_of(request);
+    struct http1_exchange *exchange = h2o_mem_alloc_pool(&request->pool, sizeof(*exchange));
     struct request_input input = {
-        .method = text_of(request->method),
-        .target = text_of(request->path),
+        .method = http_text_of(request->method),
+        .target = http_text_of(request->path),
         .framing = framing_of(request),
-        .body = text_of(request->entity),
+        .body = http_text_of(request->entity),
     };
 
     (void)self;
+    *exchange = (struct http1_exchange){
+        .base = {.connection = connection,
+                 .pool = &request->pool,
+                 .headers = &request->headers,
+                 .method = input.method,
+                 .authority = http_text_of(request->input.authority),
+                 .send_queue.total_bytes = &connection->server->response_bytes,
+                 .send_queue.connection_bytes = &connection->response_bytes},
+        .request = request,
+    };
     http_read_headers(&request->headers, &input);
-    http_add_cors(connection->server, &request->pool, &request->headers, &request->res.headers);
+    http_add_cors(&exchange->base, &request->res.headers);
     if (input.framing != FRAMING_VALID) {
         /* The start of the next request cannot be determined, so close the connection. */
         request->http1_is_persistent = 0;
         http_linger_on_close(connection);
     }
-    http_dispatch(connection, request, &input);
-    if (request->res.status == 0 && connection->request_buffer == NULL &&
+    http_dispatch(&exchange->base, &input);
+    if (request->res.status == 0 && exchange->request_buffer == NULL &&
         !connection->has_tls_alert) {
         /*
          * Keep the socket registered with epoll. Removing and adding it again would cost two of the
          * four system calls of a PUT.
          */
-        start_read_ahead(request, on_read_ahead);
+        start_read_ahead(exchange, on_read_ahead);
     }
     return 0;
 }
@@ -197,7 +230,7 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
     if (response->body_bytes <= HTTP_SMALL_RESPONSE_BYTES) {
         buf = h2o_mem_alloc_pool(&request->pool, copy_bytes);
     } else {
-        struct http_connection *connection = http1_connection_of(request);
+        struct http_connection *connection = connection_of(request);
         struct kept_body *kept =
             h2o_mem_alloc_shared(&request->pool, sizeof(*kept) + copy_bytes, on_body_gone);
 
@@ -220,20 +253,20 @@ static void set_headers(h2o_req_t *request, const struct response *response)
     http_add_headers(&request->pool, &request->res.headers, response);
 }
 
-void http1_respond(struct http_exchange exchange, const struct response *response)
+static void respond(struct http_exchange *base, const struct response *response)
 {
-    const struct http_attachment *attachment = exchange.attachment;
-    h2o_req_t *request = exchange.request;
+    const struct http1_exchange *exchange = (struct http1_exchange *)base;
+    h2o_req_t *request = exchange->request;
     h2o_iovec_t body = h2o_iovec_init(response->body, response->body_bytes);
     size_t body_count = 0;
 
-    if (attachment != NULL && attachment->http1 != NULL && attachment->http1->client_disconnected) {
+    if (exchange->client_disconnected) {
         return; /* The client has disconnected, and libh2o is already ending the request. */
     }
     set_headers(request, response);
     if (response->type != RESPONSE_EMPTY) {
         request->res.content_length = response->body_bytes;
-        if (body.len > 0 && !http_is_head(exchange)) {
+        if (body.len > 0 && !http_is_head(base)) {
             body = h2o_iovec_init(keep_body(request, response), body.len);
             body_count = 1;
         }
@@ -245,42 +278,43 @@ void http1_respond(struct http_exchange exchange, const struct response *respons
 /* ---- streaming responses ---- */
 
 /* Sends the next chunk or the end of the response, unless a write is still in progress. */
-static void send_next(struct http1_stream *stream)
+static void send_next(struct http1_exchange *exchange)
 {
-    const struct http_chunk *chunk = stream->send_queue.first;
+    const struct http_chunk *chunk = exchange->base.send_queue.first;
     h2o_iovec_t bytes;
 
-    if (stream->is_sending || stream->client_disconnected ||
-        (chunk == NULL && !stream->has_ended)) {
+    if (exchange->is_sending || exchange->client_disconnected ||
+        (chunk == NULL && !exchange->has_ended)) {
         return;
     }
     if (chunk == NULL) {
-        h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_FINAL);
+        h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_FINAL);
         return;
     }
-    stream->is_sending = true;
-    stream->connection->last_sent_at = ms_clock_now();
+    exchange->is_sending = true;
+    exchange->base.connection->last_sent_at = ms_clock_now();
     bytes = h2o_iovec_init(chunk->bytes, chunk->len_bytes);
-    h2o_send(stream->request, &bytes, 1,
-             stream->has_ended && chunk->next == NULL ? H2O_SEND_STATE_FINAL
-                                                      : H2O_SEND_STATE_IN_PROGRESS);
+    h2o_send(exchange->request, &bytes, 1,
+             exchange->has_ended && chunk->next == NULL ? H2O_SEND_STATE_FINAL
+                                                        : H2O_SEND_STATE_IN_PROGRESS);
 }
 
 static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 {
-    struct http1_stream *stream = (struct http1_stream *)self;
+    struct http1_exchange *exchange =
+        H2O_STRUCT_FROM_MEMBER(struct http1_exchange, generator, self);
 
-    http_refresh_poll(stream->connection->socket);
-    stream->is_sending = false;
-    http_send_queue_drop_first(&stream->send_queue);
-    if (stream->client_disconnected) {
+    http_refresh_poll(exchange->base.connection->socket);
+    exchange->is_sending = false;
+    http_send_queue_drop_first(&exchange->base.send_queue);
+    if (exchange->client_disconnected) {
         h2o_send(request, NULL, 0, H2O_SEND_STATE_ERROR);
         return;
     }
-    if (stream->send_queue.first == NULL && !stream->has_ended) {
-        http_queue_on_sent(stream->attachment);
+    if (exchange->base.send_queue.first == NULL && !exchange->has_ended) {
+        http_queue_on_sent(&exchange->base);
     }
-    send_next(stream);
+    send_next(exchange);
 }
 
 /* Does nothing. Its address identifies apid's streaming responses; see is_apid_response(). */
@@ -297,16 +331,17 @@ static void set_tcp_option(const struct http_connection *connection, int option,
                      sizeof(value));
 }
 
-static void begin(struct http1_stream *stream, const struct response *headers)
+static void begin(struct http1_exchange *exchange, const struct response *headers)
 {
-    stream->has_begun = true;
-    if (stream->request->version < 0x101) {
+    exchange->has_begun = true;
+    if (exchange->request->version < 0x101) {
         /* HTTP/1.0 has no chunked coding, so closing the connection ends the body. */
-        stream->request->http1_is_persistent = 0;
+        exchange->request->http1_is_persistent = 0;
     }
-    set_tcp_option(stream->connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
-    set_headers(stream->request, headers);
-    h2o_start_response(stream->request, &stream->super);
+    set_tcp_option(exchange->base.connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
+    set_headers(exchange->request, headers);
+    exchange->generator = (h2o_generator_t){.proceed = on_proceed, .stop = on_stop};
+    h2o_start_response(exchange->request, &exchange->generator);
 }
 
 /*
@@ -315,86 +350,56 @@ static void begin(struct http1_stream *stream, const struct response *headers)
  */
 static void on_client_read(h2o_socket_t *socket, const char *error)
 {
-    struct http1_stream *stream = ((struct http_connection *)socket->on_close.data)->http1;
+    struct http1_exchange *exchange =
+        ((struct http_connection *)socket->on_close.data)->protocol_state;
 
     if (error == NULL && socket->input->size < READ_AHEAD_BYTES_MAX) {
         return;
     }
     h2o_socket_read_stop(socket);
-    if (error == NULL || stream == NULL || stream->attachment->responded) {
+    if (error == NULL || exchange == NULL || exchange->base.responded) {
         return;
     }
-    stream->client_disconnected = true;
-    if (!stream->has_begun) { /* libh2o cannot end a request that has no response. */
-        begin(stream, &(struct response){.status = 408});
+    exchange->client_disconnected = true;
+    if (!exchange->has_begun) { /* libh2o cannot end a request that has no response. */
+        begin(exchange, &(struct response){.status = 408});
     }
-    if (!stream->is_sending) {
+    if (!exchange->is_sending) {
         /* Only one write may be active. If one is, on_proceed() ends the request. */
-        h2o_send(stream->request, NULL, 0, H2O_SEND_STATE_ERROR);
+        h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
 }
 
-void http1_stream_create(h2o_req_t *request, struct http_attachment *attachment)
+static void detect_disconnect(struct http_exchange *base)
 {
-    struct http1_stream *stream = h2o_mem_alloc_pool(&request->pool, sizeof(*stream));
+    struct http1_exchange *exchange = (struct http1_exchange *)base;
 
-    *stream = (struct http1_stream){
-        .super = {.proceed = on_proceed, .stop = on_stop},
-        .request = request,
-        .connection = http1_connection_of(request),
-        .attachment = attachment,
-        .send_queue.total_bytes = &attachment->server->response_bytes,
-        .send_queue.connection_bytes = &http1_connection_of(request)->response_bytes,
-    };
-    attachment->http1 = stream;
-}
-
-void http1_stream_destroy(struct http1_stream *stream)
-{
-    http_send_queue_clear(&stream->send_queue);
-    stream->connection->http1 = NULL;
-}
-
-void http1_detect_disconnect(struct http1_stream *stream)
-{
-    if (stream->connection->http1 == NULL) {
-        stream->connection->http1 = stream;
-        start_read_ahead(stream->request, on_client_read);
+    if (!exchange->detects_disconnect) {
+        exchange->detects_disconnect = true;
+        start_read_ahead(exchange, on_client_read);
     }
 }
 
-void http1_stream_check_stall(struct http1_stream *stream, struct ms_instant now)
+static void send_chunk(struct http_exchange *base, const struct response *headers,
+                       struct http_chunk *chunk, size_t len_bytes)
 {
-    if (http_end_stalled(stream->attachment, &stream->send_queue,
-                         ms_clock_elapsed_ms(stream->connection->last_sent_at, now))) {
-        /*
-         * The kernel's timeout started when the client stopped reading. Extend it, so that the
-         * client has time to read the error.
-         */
-        set_tcp_option(stream->connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
+    struct http1_exchange *exchange = (struct http1_exchange *)base;
+
+    if (!exchange->has_begun) {
+        begin(exchange, headers);
+        detect_disconnect(base);
     }
+    http_send_queue_append(&base->send_queue, chunk, len_bytes);
+    send_next(exchange);
 }
 
-void http1_send(struct http1_stream *stream, const struct response *headers,
-                struct http_chunk *chunk, size_t len_bytes)
+static void end_response(struct http_exchange *base, const struct response *end)
 {
-    if (!stream->has_begun) {
-        begin(stream, headers);
-        http1_detect_disconnect(stream);
-    }
-    http_send_queue_append(&stream->send_queue, chunk, len_bytes);
-    send_next(stream);
-}
+    struct http1_exchange *exchange = (struct http1_exchange *)base;
 
-size_t http1_unsent(const struct http1_stream *stream)
-{
-    return stream->send_queue.len_bytes;
-}
-
-void http1_end(struct http1_stream *stream)
-{
-    stream->has_ended = true;
-    send_next(stream);
+    (void)end; /* Trailers are not sent. */
+    exchange->has_ended = true;
+    send_next(exchange);
 }
 
 /* ---- responses generated by libh2o ---- */
@@ -435,19 +440,157 @@ static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream
         replaced->body = h2o_iovec_init(response.body, response.body_bytes);
         slot = &replaced->super.next;
         if (!request->http1_is_persistent) {
-            http_linger_on_close(http1_connection_of(request));
+            http_linger_on_close(connection_of(request));
         }
     }
     h2o_setup_next_ostream(request, slot);
 }
 
-void http1_setup(h2o_hostconf_t *host)
+/* ---- closing and limits ---- */
+
+/*
+ * Returns true if input is buffered in libh2o, or has reached the kernel since the last event loop
+ * iteration.
+ */
+static bool has_input(h2o_socket_t *socket)
 {
+    char byte;
+
+    return socket->input->size > 0 ||
+           recv(h2o_socket_get_fd(socket), &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
+}
+
+static bool is_idle(const struct http_connection *connection)
+{
+    return connection->phase == HTTP_IDLE && !has_input(connection->socket);
+}
+
+/* The first two steps of a drain need no action, because libh2o adds "Connection: close". */
+static void close_connection(struct http_connection *connection, enum http_close how)
+{
+    if (how == HTTP_CLOSE_WHEN_IDLE || how == HTTP_CLOSE_REJECT_INCOMPLETE) {
+        /* libh2o will see end of input when it tries to read the next request. */
+        (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RD);
+    }
+}
+
+static enum http_phase phase_of(const struct http_connection *connection)
+{
+    /* A tracked request may be reading ahead, which does not mean that a request is arriving. */
+    return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
+}
+
+/* Responds to an incomplete request with `status` and closes the connection. */
+static void reject(h2o_req_t *request, int status)
+{
+    h2o_socket_read_stop(connection_of(request)->socket);
+    if (request->version == 0) {
+        /* The request line has not been parsed yet. */
+        request->input.path = h2o_iovec_init(H2O_STRLIT("/"));
+    }
+    /* on_setup_ostream() supplies the response body. */
+    h2o_send_error_generic(request, status, "", "", H2O_SEND_ERROR_HTTP1_CLOSE_CONNECTION);
+}
+
+static int check_request(h2o_req_t *request, void *ctx)
+{
+    struct http_usage *usage = ctx;
+    struct http_connection *connection = connection_of(request);
+    struct http1_exchange *exchange = connection->protocol_state;
+    const h2o_buffer_t *request_buffer = exchange != NULL ? exchange->request_buffer : NULL;
+
+    http_usage_add(usage, connection->socket->input->size +
+                              (request_buffer != NULL ? request_buffer->size : 0));
+    if (exchange != NULL &&
+        http_end_stalled(&exchange->base,
+                         ms_clock_elapsed_ms(connection->last_sent_at, usage->at))) {
+        /*
+         * The kernel's timeout started when the client stopped reading. Extend it, so that the
+         * client has time to read the error.
+         */
+        set_tcp_option(connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
+    }
+    if (http_connection_timed_out(connection, phase_of(connection), usage->at)) {
+        if (connection->phase == HTTP_IDLE) {
+            close_connection(connection, HTTP_CLOSE_WHEN_IDLE);
+        } else {
+            reject(request, 408);
+        }
+    }
+    return 0;
+}
+
+static void check_all(struct http_server *server, struct http_usage *usage)
+{
+    (void)H2O_HTTP1_CALLBACKS.foreach_request(&server->context, check_request, usage);
+}
+
+/*
+ * Rejects the request if it qualifies for eviction. Returns nonzero, which stops the iteration,
+ * once usage is within the limit.
+ */
+static int evict_request(h2o_req_t *request, void *ctx)
+{
+    struct http_usage *usage = ctx;
+    const struct http_connection *connection = connection_of(request);
+    size_t held_bytes = connection->socket->input->size;
+
+    if (held_bytes > usage->share_bytes && phase_of(connection) == HTTP_ARRIVING &&
+        ms_clock_elapsed_ms(connection->phase_since, usage->at) >= usage->min_age_ms) {
+        usage->held_bytes -= held_bytes;
+        reject(request, 503);
+    }
+    return usage->held_bytes <= usage->max_bytes;
+}
+
+static void evict(struct http_server *server, struct http_usage *usage)
+{
+    (void)H2O_HTTP1_CALLBACKS.foreach_request(&server->context, evict_request, usage);
+}
+
+/* ---- setup ---- */
+
+const struct http_protocol http1_protocol = {
+    .respond = respond,
+    .send = send_chunk,
+    .end = end_response,
+    .detect_disconnect = detect_disconnect,
+    .is_idle = is_idle,
+    .close = close_connection,
+    .check_all = check_all,
+    .evict = evict,
+};
+
+void http1_setup(struct http_server *server)
+{
+    h2o_globalconf_t *config = &server->config;
+    h2o_pathconf_t *path;
+
+    h2o_config_init(config);
+    /* set_headers() adds the Server header, which avoids a printf in libh2o. */
+    config->server_name = h2o_iovec_init(H2O_STRLIT(""));
+    config->max_request_entity_size = server->options.body_max + BODY_SLACK_BYTES;
+    config->http1.upgrade_to_http2 = 0; /* libh2o's HTTP/2 is not used; see negotiate.c. */
     /*
      * Register only the fallback path. apid parses the raw path itself, because libh2o's path
      * normalization would alter keys.
      */
-    h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;
-    h2o_create_filter(&host->fallback_path, sizeof(h2o_filter_t))->on_setup_ostream =
-        on_setup_ostream;
+    path = &h2o_config_register_host(config, h2o_iovec_init(H2O_STRLIT("default")), 65535)
+                ->fallback_path;
+    h2o_create_handler(path, sizeof(h2o_handler_t))->on_req = on_request;
+    h2o_create_filter(path, sizeof(h2o_filter_t))->on_setup_ostream = on_setup_ostream;
+    h2o_context_init(&server->context, server->loop, config);
+    /*
+     * Disable libh2o's request timeout. Connections are still linked to it, but the loop no longer
+     * checks it.
+     */
+    h2o_timeout_dispose(server->loop, &server->context.http1.req_timeout);
+}
+
+void http1_start(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+    h2o_accept_ctx_t accept = {.ctx = &server->context, .hosts = server->config.hosts};
+
+    h2o_http1_accept(&accept, connection->socket, *h2o_get_timestamp(&server->context, NULL, NULL));
 }

@@ -5,6 +5,10 @@
 
 #include <string.h>
 
+#include "apid/http/connection.h"
+#include "apid/http/dispatch.h"
+#include "apid/http/http2_response.h"
+#include "apid/http/http2_stream.h"
 #include "common/clock.h"
 
 /* Maximum concurrent streams per connection. Each watch stream counts as one. */
@@ -13,8 +17,6 @@
 #define STREAM_WINDOW_BYTES (16 << 10)
 /* Flow control window for all request bodies on a connection. */
 #define CONNECTION_WINDOW_BYTES (4 << 20)
-/* Header size limit that is advertised to clients; http2_stream.c enforces it. */
-#define HEADER_LIST_BYTES_MAX (64 << 10)
 
 /*
  * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
@@ -26,9 +28,11 @@
 #define WRITE_BYTES       (64 << 10)
 #define WRITE_BYTES_START 2048
 
-#define CREDIT_MAX     10000
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
+
+/* If a response ends before its request is complete, the stream is reset after this delay. */
+#define EARLY_RESPONSE_GRACE_MS 1000
 
 /* ---- teardown ---- */
 
@@ -44,7 +48,6 @@ static void destroy(struct http2_connection *connection)
     nghttp2_session_del(connection->session);
     free(connection->out);
     free(connection->writing);
-    connection->base->http2 = NULL;
     h2o_socket_close(connection->base->socket);
     free(connection);
 }
@@ -125,14 +128,6 @@ static void on_flush(h2o_timeout_entry_t *entry)
     flush(H2O_STRUCT_FROM_MEMBER(struct http2_connection, flush, entry));
 }
 
-void http2_schedule_flush(struct http2_connection *connection)
-{
-    if (!h2o_timeout_is_linked(&connection->flush)) {
-        h2o_timeout_link(connection->server->loop, &connection->server->context.zero_timeout,
-                         &connection->flush);
-    }
-}
-
 /* ---- receiving ------------------------------------------------------------------------------- */
 
 /*
@@ -206,23 +201,85 @@ static void on_written(h2o_socket_t *socket, const char *error)
     flush(connection);
 }
 
-void http2_charge(struct http2_connection *connection, int32_t cost)
+/* ---- closing ---- */
+
+static bool is_idle(const struct http_connection *base)
 {
-    if (connection->credit < 0) {
-        return; /* The connection is already being terminated. */
-    }
-    connection->credit -= cost;
-    if (connection->credit > CREDIT_MAX) {
-        connection->credit = CREDIT_MAX;
-    } else if (connection->credit < 0) {
-        (void)nghttp2_session_terminate_session(connection->session, NGHTTP2_ENHANCE_YOUR_CALM);
-        http2_schedule_flush(connection);
+    const struct http2_connection *connection = base->protocol_state;
+
+    return ms_queue_is_empty(&connection->streams);
+}
+
+/*
+ * Resets every stream that has not been dispatched with REFUSED_STREAM, so that the client can
+ * safely retry it.
+ */
+static void reject_incomplete(struct http2_connection *connection)
+{
+    for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
+         node = ms_queue_next(&connection->streams, node)) {
+        struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
+
+        if (!stream->is_dispatched) {
+            http2_reset(stream, NGHTTP2_REFUSED_STREAM);
+        }
     }
 }
 
-/* ---- timeouts and shutdown ---- */
+/*
+ * The first GOAWAY of a graceful shutdown asks the client to stop opening streams (RFC 9113 6.8).
+ * After the final GOAWAY, the connection accepts no streams and closes when the open ones end.
+ */
+static void close_connection(struct http_connection *base, enum http_close how)
+{
+    struct http2_connection *connection = base->protocol_state;
 
-void http2_check_timeouts(struct http2_connection *connection, struct ms_instant now)
+    if (how == HTTP_CLOSE_ANNOUNCE) {
+        (void)nghttp2_submit_shutdown_notice(connection->session);
+    } else {
+        (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE,
+                                    nghttp2_session_get_last_proc_stream_id(connection->session),
+                                    NGHTTP2_NO_ERROR, NULL, 0);
+    }
+    if (how == HTTP_CLOSE_REJECT_INCOMPLETE) {
+        reject_incomplete(connection);
+    }
+    http2_schedule_flush(connection);
+}
+
+/* ---- timeouts and the memory limit ---- */
+
+/* Ends the stream if its request or its response has made no progress for too long. */
+static void check_stream(struct http2_stream *stream, struct ms_instant now)
+{
+    uint64_t since_received_ms = ms_clock_elapsed_ms(stream->received_at, now);
+    uint64_t since_sent_ms = ms_clock_elapsed_ms(stream->sent_at, now);
+    bool is_arriving = !stream->is_complete && stream->deferred_window_bytes == 0 &&
+                       (!stream->is_dispatched || stream->body_bytes > 0);
+
+    if (http_end_stalled(&stream->base, since_sent_ms)) {
+        return;
+    }
+    if ((is_arriving &&
+         since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
+        (stream->base.send_queue.first != NULL && since_sent_ms > HTTP_SEND_TIMEOUT_MS)) {
+        http2_reset(stream, NGHTTP2_CANCEL);
+    } else if (stream->response_ended && !stream->is_complete &&
+               stream->base.send_queue.first == NULL && since_sent_ms > EARLY_RESPONSE_GRACE_MS) {
+        /*
+         * The response is complete but the client is still sending, so ask it to stop (RFC 9113
+         * 8.1). The reset is delayed because some clients discard the response if a reset follows
+         * immediately.
+         */
+        http2_reset(stream, NGHTTP2_NO_ERROR);
+    }
+}
+
+/*
+ * Enforces the timeouts of a connection and its streams, and refills its abuse budget. May destroy
+ * the connection.
+ */
+static void check_connection(struct http2_connection *connection, struct ms_instant now)
 {
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
@@ -241,82 +298,113 @@ void http2_check_timeouts(struct http2_connection *connection, struct ms_instant
         connection->busy_at = now;
     } else if (ms_clock_elapsed_ms(connection->busy_at, now) >
                connection->server->options.idle_timeout_ms) {
-        http2_drain(connection);
+        close_connection(connection->base, HTTP_CLOSE_WHEN_IDLE);
     }
     while (node != NULL) {
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
         node = ms_queue_next(&connection->streams, node);
-        http2_stream_check_timeouts(stream, now);
+        check_stream(stream, now);
     }
 }
 
-void http2_announce_shutdown(struct http2_connection *connection)
+static void measure_and_check(struct http2_connection *connection, struct http_usage *usage)
 {
-    (void)nghttp2_submit_shutdown_notice(connection->session);
-    http2_schedule_flush(connection);
+    http_usage_add(usage, connection->body_bytes);
+    check_connection(connection, usage->at);
 }
 
-void http2_drain(struct http2_connection *connection)
+static void evict_streams(struct http2_connection *connection, struct http_usage *usage)
 {
-    (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE,
-                                nghttp2_session_get_last_proc_stream_id(connection->session),
-                                NGHTTP2_NO_ERROR, NULL, 0);
-    http2_schedule_flush(connection);
-}
+    struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
-struct http2_connection *http2_next(const struct http_server *server,
-                                    const struct http2_connection *connection)
-{
-    struct ms_queue_node *node = connection == NULL
-                                     ? ms_queue_first(&server->connections)
-                                     : ms_queue_next(&server->connections, &connection->base->node);
-
-    for (; node != NULL; node = ms_queue_next(&server->connections, node)) {
-        struct http_connection *next = MS_QUEUE_OWNER(node, struct http_connection, node);
-
-        if (next->http2 != NULL) {
-            return next->http2;
-        }
-    }
-    return NULL;
-}
-
-void http2_reject_unfinished(struct http2_connection *connection)
-{
-    for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
+    for (; node != NULL && usage->held_bytes > usage->max_bytes &&
+           connection->body_bytes > usage->share_bytes;
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
 
-        if (!stream->is_dispatched) {
-            http2_reset(stream, NGHTTP2_REFUSED_STREAM);
+        if (stream->body_bytes > 0 && !stream->is_complete &&
+            ms_clock_elapsed_ms(stream->received_at, usage->at) >= usage->min_age_ms) {
+            usage->held_bytes -= stream->body_bytes;
+            http2_stream_reject(stream);
         }
     }
+}
+
+/* Calls `visit` for every HTTP/2 connection. `visit` may destroy that connection. */
+static void for_each_connection(const struct http_server *server, struct http_usage *usage,
+                                void (*visit)(struct http2_connection *connection,
+                                              struct http_usage *usage))
+{
+    struct ms_queue_node *node = ms_queue_first(&server->connections);
+
+    while (node != NULL) {
+        const struct http_connection *base = MS_QUEUE_OWNER(node, struct http_connection, node);
+
+        node = ms_queue_next(&server->connections, node);
+        if (base->protocol == &http2_protocol) {
+            visit(base->protocol_state, usage);
+        }
+    }
+}
+
+static void check_all(struct http_server *server, struct http_usage *usage)
+{
+    for_each_connection(server, usage, measure_and_check);
+}
+
+static void evict(struct http_server *server, struct http_usage *usage)
+{
+    for_each_connection(server, usage, evict_streams);
 }
 
 /* ---- setup ---- */
 
-int http2_setup(struct http_server *server)
+const struct http_protocol http2_protocol = {
+    .is_multiplexed = true,
+    .respond = http2_respond,
+    .send = http2_send,
+    .end = http2_end,
+    .set_retained_bytes = http2_set_retained_bytes,
+    .is_idle = is_idle,
+    .close = close_connection,
+    .check_all = check_all,
+    .evict = evict,
+};
+
+static void set_options(nghttp2_option *option)
 {
-    if (nghttp2_session_callbacks_new(&server->http2_callbacks) != 0 ||
-        nghttp2_option_new(&server->http2_option) != 0) {
-        return MS_ENOMEM;
-    }
-    http2_stream_setup(server->http2_callbacks);
     /*
      * Replenish flow control windows when data is consumed, not when it arrives. See
      * http2_stream.c.
      */
-    nghttp2_option_set_no_auto_window_update(server->http2_option, 1);
-    nghttp2_option_set_no_closed_streams(server->http2_option, 1);
+    nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_no_closed_streams(option, 1);
     /* h2_header_check.c validates the headers instead. */
-    nghttp2_option_set_no_http_messaging(server->http2_option, 1);
+    nghttp2_option_set_no_http_messaging(option, 1);
     /*
      * Raise libnghttp2's limit on queued acks, which closes the connection without a GOAWAY.
      * http2_charge() handles such floods instead.
      */
-    nghttp2_option_set_max_outbound_ack(server->http2_option, READ_BYTES);
-    return MS_OK;
+    nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
+}
+
+/* Creates the connection's libnghttp2 session. Returns false if memory is exhausted. */
+static bool create_session(struct http2_connection *connection)
+{
+    nghttp2_session_callbacks *callbacks = NULL;
+    nghttp2_option *option = NULL;
+    bool ok = nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0;
+
+    if (ok) {
+        http2_stream_setup(callbacks);
+        set_options(option);
+        /* The session copies the callbacks and the options. */
+        ok = nghttp2_session_server_new2(&connection->session, callbacks, connection, option) == 0;
+    }
+    nghttp2_option_del(option);
+    nghttp2_session_callbacks_del(callbacks);
+    return ok;
 }
 
 static int submit_settings(nghttp2_session *session)
@@ -324,7 +412,7 @@ static int submit_settings(nghttp2_session *session)
     const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, STREAMS_MAX},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
-        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HEADER_LIST_BYTES_MAX},
+        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HTTP2_HEADER_LIST_BYTES_MAX},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
     int rc = nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings,
@@ -346,19 +434,17 @@ void http2_start(struct http_connection *base)
                                             .flush.cb = on_flush,
                                             .checked_at = now,
                                             .busy_at = now,
-                                            .credit = CREDIT_MAX};
+                                            .credit = HTTP2_CREDIT_MAX};
     ms_queue_init(&connection->streams);
     ms_queue_init(&connection->waiting);
-    base->http2 = connection;
+    base->protocol_state = connection;
     base->socket->data = connection;
-    if (nghttp2_session_server_new2(&connection->session, server->http2_callbacks, connection,
-                                    server->http2_option) != 0 ||
-        submit_settings(connection->session) != 0) {
+    if (!create_session(connection) || submit_settings(connection->session) != 0) {
         destroy(connection);
         return;
     }
     if (server->is_draining) {
-        http2_announce_shutdown(connection);
+        close_connection(base, HTTP_CLOSE_ANNOUNCE);
     }
     h2o_socket_read_start(base->socket, on_read);
     /* Process the input that arrived with the preface, and send the SETTINGS frame. */

@@ -4,10 +4,15 @@
  * Response data waits in the stream's send queue until libnghttp2 requests it, as the client's flow
  * control windows allow.
  */
+#include "apid/http/http2_response.h"
+
 #include <assert.h>
 #include <string.h>
 
-#include "apid/http/http2.h"
+#include "apid/http/cors.h"
+#include "apid/http/dispatch.h"
+#include "apid/http/exchange.h"
+#include "apid/http/headers.h"
 #include "common/clock.h"
 
 /*
@@ -68,18 +73,18 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
                                   nghttp2_data_source *source, void *ctx)
 {
     struct http2_stream *stream = source->ptr;
-    size_t moved_bytes = http_send_queue_read(&stream->send_queue, buf, capacity_bytes);
+    size_t moved_bytes = http_send_queue_read(&stream->base.send_queue, buf, capacity_bytes);
 
     (void)ctx;
     if (moved_bytes > 0) {
         stream->sent_at = ms_clock_now();
         stream->connection->base->last_sent_at = stream->sent_at;
     }
-    if (stream->send_queue.first != NULL) {
+    if (stream->base.send_queue.first != NULL) {
         return (ssize_t)moved_bytes;
     }
     if (!stream->response_ended) {
-        http_queue_on_sent(stream->attachment);
+        http_queue_on_sent(&stream->base);
         return moved_bytes > 0 ? (ssize_t)moved_bytes : NGHTTP2_ERR_DEFERRED;
     }
     *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -117,7 +122,7 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
         h2o_get_timestamp(context, &stream->pool, &now);
         fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
-        http_add_cors(stream->connection->server, &stream->pool, &stream->headers, &headers);
+        http_add_cors(&stream->base, &headers);
     }
     http_add_headers(&stream->pool, &headers, response);
     for (size_t i = 0; i < headers.size; i++) {
@@ -168,15 +173,16 @@ static void update_response_estimate(struct http2_connection *connection, size_t
     connection->response_estimate_bytes = len_bytes > half_bytes ? len_bytes : half_bytes;
 }
 
-void http2_respond(struct http2_stream *stream, const struct response *response)
+void http2_respond(struct http_exchange *exchange, const struct response *response)
 {
+    struct http2_stream *stream = (struct http2_stream *)exchange;
     bool has_content_length = response->type != RESPONSE_EMPTY && response->type != RESPONSE_GRPC;
-    bool has_body = response->type != RESPONSE_EMPTY && response->body_bytes > 0 &&
-                    !h2o_memis(stream->method.data, stream->method.len_bytes, H2O_STRLIT("HEAD"));
+    bool has_body =
+        response->type != RESPONSE_EMPTY && response->body_bytes > 0 && !http_is_head(exchange);
 
     if (has_body) {
         start_send_timer(stream);
-        http_send_queue_add(&stream->send_queue, response->body, response->body_bytes,
+        http_send_queue_add(&stream->base.send_queue, response->body, response->body_bytes,
                             response->body_is_stable);
         save_trailers(stream, response);
     }
@@ -194,13 +200,14 @@ static void resume(struct http2_stream *stream)
     http2_schedule_flush(stream->connection);
 }
 
-void http2_send(struct http2_stream *stream, const struct response *headers,
+void http2_send(struct http_exchange *exchange, const struct response *headers,
                 struct http_chunk *chunk, size_t len_bytes)
 {
-    bool was_empty = stream->send_queue.first == NULL;
+    struct http2_stream *stream = (struct http2_stream *)exchange;
+    bool was_empty = stream->base.send_queue.first == NULL;
 
     start_send_timer(stream);
-    http_send_queue_append(&stream->send_queue, chunk, len_bytes);
+    http_send_queue_append(&stream->base.send_queue, chunk, len_bytes);
     if (!stream->response_started) {
         submit(stream, headers, -1, true);
     } else if (was_empty) {
@@ -208,8 +215,10 @@ void http2_send(struct http2_stream *stream, const struct response *headers,
     }
 }
 
-void http2_end(struct http2_stream *stream, const struct response *end)
+void http2_end(struct http_exchange *exchange, const struct response *end)
 {
+    struct http2_stream *stream = (struct http2_stream *)exchange;
+
     save_trailers(stream, end);
     stream->response_ended = true;
     resume(stream);

@@ -1,14 +1,17 @@
 /*
  * Receives HTTP/2 requests: headers, bodies, flow control and per-stream limits.
  */
+#include "apid/http/http2_stream.h"
+
 #include <assert.h>
 #include <string.h>
 
-#include "apid/http/http2.h"
+#include "apid/http/dispatch.h"
+#include "apid/http/exchange.h"
+#include "apid/http/headers.h"
+#include "apid/http/http2_response.h"
 #include "common/clock.h"
 
-/* Requests with larger headers are rejected with 431. */
-#define HEADER_LIST_BYTES_MAX (64 << 10)
 /*
  * The connection is closed if the decoded headers of a request exceed this size. With header
  * compression, one byte can expand to thousands.
@@ -48,9 +51,6 @@
  */
 #define BODIES_BYTES_MAX (16 << 20)
 
-/* If a response ends before its request is complete, the stream is reset after this delay. */
-#define EARLY_RESPONSE_GRACE_MS 1000
-
 /* Costs and gains for the connection's abuse budget; see http2_charge(). */
 #define FRAME_COST   10
 #define RESET_COST   20
@@ -64,13 +64,6 @@ static struct http2_stream *stream_of(nghttp2_session *session, int32_t id)
     return nghttp2_session_get_stream_user_data(session, id);
 }
 
-void http2_reset(struct http2_stream *stream, uint32_t code)
-{
-    (void)nghttp2_submit_rst_stream(stream->connection->session, NGHTTP2_FLAG_NONE, stream->id,
-                                    code);
-    http2_schedule_flush(stream->connection);
-}
-
 /* Removes used_bytes from the front of the buffered body. */
 static void consume_body(struct http2_stream *stream, size_t used_bytes)
 {
@@ -78,14 +71,6 @@ static void consume_body(struct http2_stream *stream, size_t used_bytes)
     stream->body_bytes -= used_bytes;
     if (stream->body_bytes > 0) {
         memmove(stream->body, stream->body + used_bytes, stream->body_bytes);
-    }
-}
-
-void http2_clear_pending(struct http2_stream *stream)
-{
-    if (stream->is_pending) {
-        stream->is_pending = false;
-        stream->connection->pending_count--;
     }
 }
 
@@ -104,7 +89,7 @@ void http2_stream_destroy(struct http2_stream *stream)
         ms_queue_remove(&stream->waiting);
     }
     http2_clear_pending(stream);
-    http_send_queue_clear(&stream->send_queue);
+    http_send_queue_clear(&stream->base.send_queue);
     h2o_mem_clear_pool(&stream->pool); /* Calls on_gone if the response is still pending. */
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
@@ -149,11 +134,14 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     }
     stream = h2o_mem_alloc(sizeof(*stream));
     memset(stream, 0, sizeof(*stream));
+    stream->base.connection = connection->base;
+    stream->base.pool = &stream->pool;
+    stream->base.headers = &stream->headers;
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
     stream->received_at = ms_clock_now();
-    stream->send_queue.total_bytes = &connection->server->response_bytes;
-    stream->send_queue.connection_bytes = &connection->base->response_bytes;
+    stream->base.send_queue.total_bytes = &connection->server->response_bytes;
+    stream->base.send_queue.connection_bytes = &connection->base->response_bytes;
     h2o_mem_init_pool(&stream->pool);
     account_memory(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
@@ -181,9 +169,11 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
 
     account_memory(stream, name.len + value.len + HEADER_MEMORY_BYTES);
     if (token == H2O_TOKEN_METHOD) {
-        stream->method = (struct request_text){text.base, text.len};
+        stream->base.method = http_text_of(text);
     } else if (token == H2O_TOKEN_PATH) {
-        stream->target = (struct request_text){text.base, text.len};
+        stream->target = http_text_of(text);
+    } else if (token == H2O_TOKEN_AUTHORITY) {
+        stream->base.authority = http_text_of(text);
     } else if (token != NULL) {
         h2o_add_header(&stream->pool, &stream->headers, token, NULL, text.base, text.len);
     } else {
@@ -212,7 +202,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     }
     h2_header_check_add(&stream->header_check, name_text.base, name_text.len, value_text.base,
                         value_text.len);
-    if (stream->header_bytes <= HEADER_LIST_BYTES_MAX && !stream->has_headers) {
+    if (stream->header_bytes <= HTTP2_HEADER_LIST_BYTES_MAX && !stream->has_headers) {
         add_header(stream, name_text, value_text);
     }
     return 0;
@@ -222,7 +212,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
 
 static struct request_input input_of(const struct http2_stream *stream)
 {
-    struct request_input input = {.method = stream->method, .target = stream->target};
+    struct request_input input = {.method = stream->base.method, .target = stream->target};
 
     if (input.target.data == NULL) {
         input.target.data = ""; /* A CONNECT request has no path. */
@@ -235,7 +225,7 @@ static void dispatch(struct http2_stream *stream, struct request_input *input)
 {
     stream->is_dispatched = true;
     http2_charge(stream->connection, -REQUEST_GAIN);
-    http_dispatch(stream->connection->base, stream, input);
+    http_dispatch(&stream->base, input);
 }
 
 static void dispatch_complete(struct http2_stream *stream)
@@ -244,7 +234,7 @@ static void dispatch_complete(struct http2_stream *stream)
 
     input.body = (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
     dispatch(stream, &input);
-    if (!stream->response_started && stream->attachment == NULL) {
+    if (!stream->response_started && stream->base.events == NULL) {
         stream->is_pending = true;
         stream->connection->pending_count++;
     }
@@ -305,15 +295,15 @@ static void await_body(struct http2_stream *stream)
 /* Passes the buffered body to the on_body callback of a streaming call. */
 static void deliver_body(struct http2_stream *stream)
 {
-    const struct http_attachment *attachment = stream->attachment;
+    const struct http_exchange *exchange = &stream->base;
     size_t used_bytes;
 
-    if (attachment == NULL || attachment->responded) {
+    if (exchange->events == NULL || exchange->responded) {
         consume_body(stream, stream->body_bytes);
         return;
     }
-    used_bytes = attachment->events->on_body((void *)attachment->memory, (uint8_t *)stream->body,
-                                             stream->body_bytes, stream->is_complete);
+    used_bytes = exchange->events->on_body(exchange->memory, (uint8_t *)stream->body,
+                                           stream->body_bytes, stream->is_complete);
     assert(used_bytes <= stream->body_bytes);
     if (used_bytes > 0) {
         stream->received_at = ms_clock_now();
@@ -327,8 +317,10 @@ static void deliver_body(struct http2_stream *stream)
     }
 }
 
-void http2_set_retained_bytes(struct http2_stream *stream, size_t retained_bytes)
+void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes)
 {
+    struct http2_stream *stream = (struct http2_stream *)exchange;
+
     stream->connection->body_bytes += retained_bytes - stream->retained_bytes;
     stream->retained_bytes = retained_bytes;
     if (retained_bytes == 0 && stream->deferred_window_bytes > 0) {
@@ -375,11 +367,11 @@ static void on_request_headers(struct http2_stream *stream, bool is_complete)
     struct response response;
 
     stream->has_headers = true;
-    if (stream->header_bytes > HEADER_LIST_BYTES_MAX) {
+    if (stream->header_bytes > HTTP2_HEADER_LIST_BYTES_MAX) {
         response = response_error(API_ERROR_HEADERS_TOO_LARGE);
         stream->is_dispatched = true;
         stream->is_complete = is_complete;
-        http2_respond(stream, &response);
+        http2_respond(&stream->base, &response);
     } else if (is_complete) {
         on_end(stream);
     } else {
@@ -422,7 +414,7 @@ static bool is_oldest_body(const struct http2_stream *stream)
 
 static bool may_open_window(const struct http2_stream *stream)
 {
-    return stream->retained_bytes == 0 && stream->send_queue.len_bytes <= UNREAD_BYTES_MAX &&
+    return stream->retained_bytes == 0 && stream->base.send_queue.len_bytes <= UNREAD_BYTES_MAX &&
            (stream->connection->body_bytes <= BODIES_BYTES_MAX || is_oldest_body(stream));
 }
 
@@ -569,31 +561,6 @@ void http2_resume_streams(struct http2_connection *connection)
     }
 }
 
-void http2_stream_check_timeouts(struct http2_stream *stream, struct ms_instant now)
-{
-    uint64_t since_received_ms = ms_clock_elapsed_ms(stream->received_at, now);
-    uint64_t since_sent_ms = ms_clock_elapsed_ms(stream->sent_at, now);
-    bool is_arriving = !stream->is_complete && stream->deferred_window_bytes == 0 &&
-                       (!stream->is_dispatched || stream->body_bytes > 0);
-
-    if (http_end_stalled(stream->attachment, &stream->send_queue, since_sent_ms)) {
-        return;
-    }
-    if ((is_arriving &&
-         since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
-        (stream->send_queue.first != NULL && since_sent_ms > HTTP_SEND_TIMEOUT_MS)) {
-        http2_reset(stream, NGHTTP2_CANCEL);
-    } else if (stream->response_ended && !stream->is_complete && stream->send_queue.first == NULL &&
-               since_sent_ms > EARLY_RESPONSE_GRACE_MS) {
-        /*
-         * The response is complete but the client is still sending, so ask it to stop (RFC 9113
-         * 8.1). The reset is delayed because some clients discard the response if a reset follows
-         * immediately.
-         */
-        http2_reset(stream, NGHTTP2_NO_ERROR);
-    }
-}
-
 void http2_stream_reject(struct http2_stream *stream)
 {
     struct response response = response_error(API_ERROR_BUSY);
@@ -604,7 +571,7 @@ void http2_stream_reject(struct http2_stream *stream)
     }
     stream->is_dispatched = true;
     drop_body(stream);
-    http2_respond(stream, &response);
+    http2_respond(&stream->base, &response);
 }
 
 void http2_stream_setup(nghttp2_session_callbacks *callbacks)

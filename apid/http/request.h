@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "apid/http/framing.h"
 
@@ -15,6 +16,34 @@ struct request_text {
     const char *data;
     size_t len_bytes;
 };
+
+/* Returns true if `text` starts with `prefix`, which must not be empty. */
+static inline bool request_text_starts_with(struct request_text text, const char *prefix)
+{
+    return text.len_bytes >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+}
+
+/* Returns true if `text` equals `word`, which must not be empty. */
+static inline bool request_text_equals(struct request_text text, const char *word)
+{
+    return text.len_bytes == strlen(word) && memcmp(text.data, word, strlen(word)) == 0;
+}
+
+/*
+ * Returns the part of *text before the first `separator`, and advances *text past that separator.
+ * If there is no separator, returns all of *text and leaves *text empty.
+ */
+static inline struct request_text request_text_split(struct request_text *text, char separator)
+{
+    const char *at = memchr(text->data, separator, text->len_bytes);
+    const struct request_text part = {
+        .data = text->data, .len_bytes = at != NULL ? (size_t)(at - text->data) : text->len_bytes};
+    const size_t used_bytes = part.len_bytes + (at != NULL);
+
+    text->data += used_bytes;
+    text->len_bytes -= used_bytes;
+    return part;
+}
 
 struct request_input {
     struct request_text method;

@@ -1,8 +1,9 @@
 #include "apid/http/send_queue.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-#include "apid/http/private.h"
+#include <h2o/memory.h>
 
 struct http_chunk *http_chunk_create(size_t capacity_bytes)
 {

@@ -100,11 +100,9 @@ void call_reject_status(const struct call *call, enum store_status status)
 
 void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))
 {
-    struct http_exchange exchange = call->exchange;
-    struct call *attached = http_attach(&exchange, size_bytes, on_gone);
+    struct call *attached = http_attach(call->exchange, size_bytes, on_gone);
 
     *attached = *call;
-    attached->exchange = exchange;
     return attached;
 }
 

@@ -16,7 +16,7 @@
 /* A REST request in progress. It is the first member of every handler's per-request state. */
 struct call {
     struct rest *rest;
-    struct http_exchange exchange;
+    struct http_exchange *exchange;
     struct api_request request;
     struct ms_instant started;
 };

@@ -6,7 +6,7 @@
 #include "apid/rest/private.h"
 #include "common/clock.h"
 
-void rest_on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
+void rest_on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     struct rest *rest = ctx;
     struct call call = {

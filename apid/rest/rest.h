@@ -36,12 +36,12 @@ struct rest {
 };
 
 /* Handles a REST request. Matches http_options.on_request, with a struct rest as `ctx`. */
-void rest_on_request(void *ctx, struct http_exchange exchange, const struct request_input *input);
+void rest_on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input);
 
 /* ---- status_endpoints.c ---- */
 
 /* Returns the response for /health, /livez, /readyz, /metrics or /version. */
-struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
+struct response status_endpoints_response(const struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now);
 
 #endif

@@ -49,7 +49,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     return state;
 }
 
-static struct response metrics_response(const struct rest *rest, struct http_exchange exchange)
+static struct response metrics_response(const struct rest *rest, struct http_exchange *exchange)
 {
     const struct ms_metrics_page *page = ms_metrics_page_of(rest->metrics);
     size_t capacity_bytes = METRICS_BYTES;
@@ -86,7 +86,7 @@ static struct response version_response(enum ms_storage_kind storage)
                              .body_is_stable = true};
 }
 
-struct response status_endpoints_response(const struct rest *rest, struct http_exchange exchange,
+struct response status_endpoints_response(const struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now)
 {
     struct health_state state;

@@ -230,7 +230,6 @@ void watch_start(const struct call *call)
 {
     static const struct http_stream_events events = {
         .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
-    struct http_exchange exchange = call->exchange;
     struct watch_hub *hub = call->rest->watches;
     struct call resumed = *call;
     struct event_stream *event_stream;
@@ -239,13 +238,12 @@ void watch_start(const struct call *call)
         call_reject(call, API_ERROR_BAD_EVENT_ID);
         return;
     }
-    if (http_is_head(exchange)) {
+    if (http_is_head(call->exchange)) {
         call_respond(call, &event_headers);
         return;
     }
-    event_stream = http_stream(&exchange, sizeof(*event_stream), &events);
+    event_stream = http_stream(call->exchange, sizeof(*event_stream), &events);
     event_stream->call = resumed;
-    event_stream->call.exchange = exchange;
     event_stream->stream = (struct watch_stream){
         .calls = &watch_calls, .ctx = event_stream, .interval = WATCH_INTERVAL_KEEPALIVE};
     watch_stream_init(hub, &event_stream->stream);

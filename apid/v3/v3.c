@@ -106,7 +106,7 @@ bool v3_wants_stream(const struct request_input *input)
 }
 
 /* Responds in plain text, as etcd does, to an HTTP request that does not start a call. */
-static void respond_plain_text(struct http_exchange exchange, int status, const char *text)
+static void respond_plain_text(struct http_exchange *exchange, int status, const char *text)
 {
     const struct response response = {
         .status = status,
@@ -120,7 +120,8 @@ static void respond_plain_text(struct http_exchange exchange, int status, const 
     http_respond(exchange, &response);
 }
 
-static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct request_input *input)
+static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
+                    const struct request_input *input)
 {
     static const struct v3_call none = {.streams = V3_STREAMS_NOTHING};
     const struct v3_call *call = v3_call_by_grpc(input->target.data, input->target.len_bytes);
@@ -142,7 +143,8 @@ static void on_grpc(struct v3 *v3, struct http_exchange exchange, const struct r
     http_respond(exchange, &response);
 }
 
-static void on_json(struct v3 *v3, struct http_exchange exchange, const struct request_input *input)
+static void on_json(struct v3 *v3, struct http_exchange *exchange,
+                    const struct request_input *input)
 {
     const struct request_text *target = &input->target;
     const char *query = memchr(target->data, '?', target->len_bytes);
@@ -165,7 +167,7 @@ static void on_json(struct v3 *v3, struct http_exchange exchange, const struct r
     }
 }
 
-void v3_on_request(struct v3 *v3, struct http_exchange exchange, const struct request_input *input)
+void v3_on_request(struct v3 *v3, struct http_exchange *exchange, const struct request_input *input)
 {
     if (is_grpc(input)) {
         on_grpc(v3, exchange, input);

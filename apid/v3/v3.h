@@ -27,7 +27,8 @@ bool v3_matches_request(const struct request_input *input);
 bool v3_wants_stream(const struct request_input *input);
 
 /* Handles a request for which v3_matches_request() returned true. */
-void v3_on_request(struct v3 *v3, struct http_exchange exchange, const struct request_input *input);
+void v3_on_request(struct v3 *v3, struct http_exchange *exchange,
+                   const struct request_input *input);
 
 /* Resumes deferred calls and checks the long-lived calls. Call it once per event loop iteration. */
 void v3_pump(struct v3 *v3, struct ms_instant now);

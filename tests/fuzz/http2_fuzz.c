@@ -12,6 +12,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <nghttp2/nghttp2.h>
+
+#include "apid/http/http.h"
 #include "apid/http/private.h"
 
 #define BODY_MAX           256
@@ -20,7 +23,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct call {
-    struct http_exchange exchange;
+    struct http_exchange *exchange;
     struct ms_queue_node node;
     bool streams;
     bool has_sent;
@@ -102,11 +105,11 @@ static bool wants_stream(void *ctx, const struct request_input *input)
     return request_count % 2 == 0;
 }
 
-static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
+static void on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     bool streams = input->is_partial || request_count % 3 == 0;
-    struct call *call = streams ? http_stream(&exchange, sizeof(*call), &events)
-                                : http_attach(&exchange, sizeof(*call), on_gone);
+    struct call *call = streams ? http_stream(exchange, sizeof(*call), &events)
+                                : http_attach(exchange, sizeof(*call), on_gone);
 
     (void)ctx;
     request_count++;

@@ -25,7 +25,7 @@ struct envelope {
 static const struct envelope no_envelope = {"", ""};
 
 /* Allocates the buffer for an encoded message. Returns NULL on failure. */
-typedef void *alloc_fn(struct http_exchange exchange, size_t size_bytes);
+typedef void *alloc_fn(struct http_exchange *exchange, size_t size_bytes);
 
 /*
  * Encodes a message with its gRPC prefix or JSON envelope. Returns an empty span if `alloc` fails.
@@ -116,7 +116,7 @@ static void add_trailers(const struct reply *reply, enum v3_code code, const cha
 
 /* ---- responses ---- */
 
-static void *alloc_within_limit(struct http_exchange exchange, size_t size_bytes)
+static void *alloc_within_limit(struct http_exchange *exchange, size_t size_bytes)
 {
     return http_has_space(exchange, size_bytes) ? http_alloc(exchange, size_bytes) : NULL;
 }
@@ -135,7 +135,7 @@ bool reply_message(const struct reply *reply, const void *message, struct respon
     return true;
 }
 
-static void *alloc_chunk(struct http_exchange exchange, size_t size_bytes)
+static void *alloc_chunk(struct http_exchange *exchange, size_t size_bytes)
 {
     (void)exchange;
     return http_chunk_alloc(size_bytes);

@@ -24,7 +24,7 @@
 #define REPLY_FRAME_BYTES 5
 
 struct reply {
-    struct http_exchange exchange;
+    struct http_exchange *exchange;
     const struct v3_call *call;
     const struct v3_codec *codec; /* v3_proto for gRPC, or v3_json for the JSON gateway. */
     bool send_accept_encoding;    /* Add grpc-accept-encoding to the trailers of an error. */

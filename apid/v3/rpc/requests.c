@@ -362,15 +362,13 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         .on_body = on_body, .on_sent = on_sent, .on_stalled = on_stalled, .on_gone = on_gone};
     const struct v3_span body = {.data = (const uint8_t *)input->body.data,
                                  .len_bytes = input->body.len_bytes};
-    struct http_exchange exchange = reply->exchange;
-    struct rpc *rpc = rpc_is_long_lived(reply->call)
-                          ? http_stream(&exchange, sizeof(*rpc), &events)
-                          : http_attach(&exchange, sizeof(*rpc), on_gone);
+    struct http_exchange *exchange = reply->exchange;
+    struct rpc *rpc = rpc_is_long_lived(reply->call) ? http_stream(exchange, sizeof(*rpc), &events)
+                                                     : http_attach(exchange, sizeof(*rpc), on_gone);
 
     rpc->v3 = v3;
     rpc->handler = handler;
     rpc->reply = *reply;
-    rpc->reply.exchange = exchange;
     rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
     if (rpc_is_long_lived(reply->call)) {

@@ -87,7 +87,7 @@ void rpc_release(struct rpc *rpc)
 void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response)
 {
     const enum ms_route route = route_of(rpc);
-    const struct http_exchange exchange = rpc->reply.exchange;
+    struct http_exchange *exchange = rpc->reply.exchange;
     const bool has_sent = rpc->has_sent;
 
     ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
@@ -265,7 +265,7 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
 
 /* ---- client metadata ---- */
 
-bool rpc_has_require_leader_header(struct http_exchange exchange)
+bool rpc_has_require_leader_header(struct http_exchange *exchange)
 {
     struct request_text value = http_header(exchange, "hasleader");
 

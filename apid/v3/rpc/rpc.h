@@ -170,7 +170,7 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 bool rpc_is_long_lived(const struct v3_call *call);
 
 /* Returns true if the request has the metadata `hasleader: true`. */
-bool rpc_has_require_leader_header(struct http_exchange exchange);
+bool rpc_has_require_leader_header(struct http_exchange *exchange);
 
 /* Runs on_request_end and frees the memory of the current request. */
 void rpc_release_request(struct rpc *rpc);

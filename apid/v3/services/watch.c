@@ -134,7 +134,7 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {
-    return rpc->reply.exchange.is_http2 &&
+    return http_is_multiplexed(rpc->reply.exchange) &&
            http_header(rpc->reply.exchange, "client-api-version").data != NULL;
 }
 

@@ -3,7 +3,7 @@
  */
 #include "apid/http/http.h"
 
-#include "apid/http/private.h"
+#include "apid/http/request_limits.h"
 #include "tests/unit/apid/api_fixture.h"
 
 static void expect_start(const char *response, const char *start)

@@ -11,7 +11,7 @@
 #define LARGE_COUNT 5
 
 struct call {
-    struct http_exchange exchange;
+    struct http_exchange *exchange;
     unsigned count;
 };
 
@@ -77,10 +77,10 @@ static const struct http_stream_events wait_events = {.on_gone = on_gone};
 static const struct http_stream_events count_events = {.on_sent = send_next_digit,
                                                        .on_gone = on_gone};
 
-static struct call *start_call(struct http_exchange exchange,
+static struct call *start_call(struct http_exchange *exchange,
                                const struct http_stream_events *events)
 {
-    struct call *call = http_stream(&exchange, sizeof(*call), events);
+    struct call *call = http_stream(exchange, sizeof(*call), events);
 
     call->exchange = exchange;
     last_call = call;
@@ -99,7 +99,7 @@ static bool wants_stream(void *ctx, const struct request_input *input)
     return is_for(input, "/echo");
 }
 
-static void on_request(void *ctx, struct http_exchange exchange, const struct request_input *input)
+static void on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     static char large[LARGE_BYTES];
     struct response response = headers;

@@ -6,24 +6,27 @@
  * HTTP/1 is not supported: RFC 9113 deprecates it, and it would let requests bypass a proxy's
  * inspection.
  */
+#include "apid/http/negotiate.h"
+
 #include <string.h>
 
+#include <nghttp2/nghttp2.h>
+
+#include "apid/http/http1.h"
 #include "apid/http/http2.h"
 
 static const char preface[] = NGHTTP2_CLIENT_MAGIC;
 
 static void serve_http1(struct http_connection *connection)
 {
-    struct http_server *server = connection->server;
-
     connection->is_negotiating = false;
-    h2o_http1_accept(&server->accept, connection->socket,
-                     *h2o_get_timestamp(&server->context, NULL, NULL));
+    http1_start(connection);
 }
 
 static void serve_http2(struct http_connection *connection)
 {
     connection->is_negotiating = false;
+    connection->protocol = &http2_protocol;
     http2_start(connection);
 }
 
@@ -67,8 +70,17 @@ static void on_handshake(h2o_socket_t *socket, const char *error)
     }
 }
 
-void http_protocol_start(struct http_connection *connection)
+void http_protocols_init(struct http_server *server)
 {
+    server->protocols[0] = &http1_protocol;
+    server->protocols[1] = &http2_protocol;
+    http1_setup(server);
+}
+
+void http_negotiate(struct http_connection *connection)
+{
+    /* Until the protocol is known, the connection is closed in the same way as one of HTTP/1. */
+    connection->protocol = &http1_protocol;
     connection->socket->data = connection;
     connection->is_negotiating = true;
     if (connection->tls != NULL) {

@@ -1,0 +1,138 @@
+/*
+ * The interface through which an API front end reads one request and responds to it.
+ *
+ * The interface is the same for HTTP/1.1 and HTTP/2, including streaming calls.
+ */
+#ifndef METASTORE_APID_HTTP_EXCHANGE_H
+#define METASTORE_APID_HTTP_EXCHANGE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "apid/http/request.h"
+#include "apid/http/response.h"
+
+struct http_server;
+
+/* A request and its response. It is valid until the response ends or the client disconnects. */
+struct http_exchange;
+
+/* Returns true if the request's connection can carry several requests at once, as in HTTP/2. */
+bool http_is_multiplexed(const struct http_exchange *exchange);
+
+/*
+ * Returns true for a HEAD request. The response body is then never sent, even for an error (RFC
+ * 9110 9.3.2).
+ */
+bool http_is_head(struct http_exchange *exchange);
+
+/*
+ * Returns the value of the first request header called `name`, which must be lowercase. The data
+ * pointer is NULL if the header is absent. The value is valid as long as the request input.
+ */
+struct request_text http_header(struct http_exchange *exchange, const char *name);
+
+/* Allocates memory from the request's pool. The memory is freed when the request ends. */
+void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
+
+/*
+ * Allocates zeroed state for a request whose response is deferred. The memory is freed when the
+ * request ends. If the client cancels the request before the response, on_gone(memory) is called
+ * first.
+ *
+ * Call this at most once per exchange.
+ */
+void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_gone)(void *memory));
+
+/*
+ * Returns true if a response body of body_bytes fits within the limit on unsent responses. Small
+ * responses always fit. If the body does not fit, the server also closes connections that hold much
+ * unsent data and are not reading.
+ */
+bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
+
+/*
+ * Returns true if more_bytes of streaming output fit within half of the limit on unsent responses.
+ * Streams can wait, so the other half is reserved for ordinary responses.
+ */
+bool http_streams_have_space(struct http_server *server, size_t more_bytes);
+
+/* Sends a complete response and ends the exchange. For a HEAD request, the body is omitted. */
+void http_respond(struct http_exchange *exchange, const struct response *response);
+
+/* ---- streaming calls ---- */
+
+/* Callbacks of a streaming call. `memory` is the pointer that http_stream() returned. */
+struct http_stream_events {
+    /*
+     * Called when more of the request body, or its end, has arrived. Used only if input->is_partial
+     * is set. `body` holds all bytes that have not been consumed yet. Returns the number of bytes
+     * consumed; the remainder is passed again with the next data. The request fails if the
+     * unconsumed bytes exceed the body size limit.
+     */
+    size_t (*on_body)(void *memory, const uint8_t *body, size_t len_bytes, bool is_last);
+    /* Called when all queued output has been passed on for transmission. May be NULL. */
+    void (*on_sent)(void *memory);
+    /*
+     * Called when the client has read nothing for options.stall_timeout_ms. Chunks whose
+     * transmission has not started are dropped, and the callback should end the call with an error.
+     * If it is NULL, the send timeout later ends the call without an error message.
+     */
+    void (*on_stalled)(void *memory);
+    /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
+    void (*on_gone)(void *memory);
+};
+
+/*
+ * Like http_attach(), for a call whose request or response body is streamed. `events` must stay
+ * valid until the request ends.
+ */
+void *http_stream(struct http_exchange *exchange, size_t size_bytes,
+                  const struct http_stream_events *events);
+
+/*
+ * Reports how many bytes that on_body consumed are still buffered by the caller. These bytes count
+ * toward the limit on request bodies. The HTTP/2 flow control window of the stream is not
+ * replenished until the count returns to 0.
+ */
+void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
+
+/*
+ * Starts detecting a client disconnect on HTTP/1.1, where on_gone is otherwise called only after
+ * the first chunk has been sent. Use it for a streaming call that may wait a long time before it
+ * sends anything.
+ */
+void http_detect_disconnect(struct http_exchange *exchange);
+
+/*
+ * Copies a chunk of a streaming response and queues it. The first call also sends the status and
+ * headers from `headers`, whose body is ignored. A caller with much data should check http_unsent()
+ * and continue in on_sent.
+ */
+void http_send(struct http_exchange *exchange, const struct response *headers, const void *chunk,
+               size_t len_bytes);
+
+/*
+ * Allocates a buffer of capacity_bytes for a response chunk. The caller fills the buffer and passes
+ * it to http_send_chunk().
+ */
+void *http_chunk_alloc(size_t capacity_bytes);
+
+/*
+ * Like http_send(), but without copying. Takes ownership of `buf`, which must come from
+ * http_chunk_alloc(), and queues its first len_bytes.
+ */
+void http_send_chunk(struct http_exchange *exchange, const struct response *headers, void *buf,
+                     size_t len_bytes);
+
+/* Returns the number of bytes of a streaming response that are queued but not yet transmitted. */
+size_t http_unsent(struct http_exchange *exchange);
+
+/*
+ * Ends a streaming response and the exchange. Only the trailers of `end` are used. If the call has
+ * not sent a chunk yet, use http_respond() instead.
+ */
+void http_end(struct http_exchange *exchange, const struct response *end);
+
+#endif

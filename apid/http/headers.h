@@ -1,0 +1,29 @@
+/*
+ * Converts between libh2o's header lists, which both HTTP versions use, and apid's structs.
+ */
+#ifndef METASTORE_APID_HTTP_HEADERS_H
+#define METASTORE_APID_HTTP_HEADERS_H
+
+#include "apid/http/private.h"
+#include "apid/http/response.h"
+
+/* Returns a request_text that borrows `bytes`. */
+static inline struct request_text http_text_of(h2o_iovec_t bytes)
+{
+    return (struct request_text){.data = bytes.base, .len_bytes = bytes.len};
+}
+
+/* Copies the request headers that apid uses into `input`. */
+void http_read_headers(const h2o_headers_t *headers, struct request_input *input);
+
+/* Adds the headers of `response` to `headers`, except Content-Length. */
+void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers,
+                      const struct response *response);
+
+/*
+ * Writes `number` in decimal (at most 20 digits) so that it ends just before `end`. Returns a
+ * pointer to the first digit.
+ */
+char *http_write_decimal(char *end, uint64_t number);
+
+#endif

@@ -1,0 +1,108 @@
+/*
+ * State of an HTTP/2 connection and its streams, and the operations on it that all parts of the
+ * HTTP/2 implementation need. See http2.h for an overview.
+ */
+#ifndef METASTORE_APID_HTTP_HTTP2_SESSION_H
+#define METASTORE_APID_HTTP_HTTP2_SESSION_H
+
+#include <nghttp2/nghttp2.h>
+
+#include "apid/http/h2_header_check.h"
+#include "apid/http/private.h"
+#include "apid/http/response.h"
+
+/* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
+#define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
+/* Initial and maximum value of a connection's abuse budget; see http2_charge(). */
+#define HTTP2_CREDIT_MAX 10000
+
+struct http2_connection {
+    struct http_connection *base;
+    struct http_server *server;
+    nghttp2_session *session;
+    struct ms_queue streams;
+    /* Complete requests whose dispatch waits until the client reads earlier responses. */
+    struct ms_queue waiting;
+    /* Number of dispatched non-streaming requests that have no response yet. */
+    size_t pending_count;
+    /* Estimated size of each pending response, based on recent responses. */
+    size_t response_estimate_bytes;
+    bool has_deferred_windows; /* At least one stream has a deferred window update. */
+    /* Linked while a flush is scheduled for this event loop iteration. */
+    h2o_timeout_entry_t flush;
+    struct ms_instant checked_at; /* Time of the last timeout check. */
+    struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */
+
+    uint8_t *out; /* Buffer that collects frames for the next write. */
+    size_t out_bytes;
+    size_t out_capacity_bytes;
+    uint8_t *writing;           /* Buffer that is being written to the socket, or NULL. */
+    struct ms_instant write_at; /* Start time of the current write. */
+    bool is_paused; /* Reading is suspended until the client reads the pending output. */
+    /* Total buffered body bytes of this connection's requests, complete or not. */
+    size_t body_bytes;
+    size_t header_bytes; /* Memory that the streams use for headers and bookkeeping. */
+    /* Abuse budget. The connection is closed if it drops below 0; see http2_charge(). */
+    int32_t credit;
+};
+
+/*
+ * One request, from its first header to the end of its response. An ordinary request is dispatched
+ * once its body is complete. A streaming request (is_partial) is dispatched after its headers, and
+ * its body is delivered through on_body. A request that the HTTP layer rejects is never dispatched.
+ */
+struct http2_stream {
+    struct http_exchange base;
+    struct ms_queue_node node;
+    struct ms_queue_node waiting;
+    struct http2_connection *connection;
+    int32_t id;
+    /* Time at which the request started, or at which body data was last consumed. */
+    struct ms_instant received_at;
+    /* Time at which response data was last sent or became ready to send. */
+    struct ms_instant sent_at;
+
+    h2o_mem_pool_t pool;
+    h2o_headers_t headers;
+    struct request_text target;
+    struct h2_header_check header_check;
+    size_t header_bytes;
+    size_t held_bytes; /* This stream's share of the connection's header_bytes. */
+    bool has_headers;
+
+    char *body; /* Body data that was received but not yet consumed, or NULL. */
+    size_t body_bytes;
+    size_t body_capacity_bytes;
+    uint64_t received_bytes; /* Total number of body bytes received. */
+    /* Size of the flow control window update that is being withheld from the client. */
+    size_t deferred_window_bytes;
+    /* Body bytes that the API front end still buffers; see http_set_retained_bytes(). */
+    size_t retained_bytes;
+    bool is_partial;
+    bool is_dispatched;
+    bool is_pending;  /* The request is counted in the connection's pending_count. */
+    bool is_complete; /* The client has sent the entire request. */
+
+    bool response_started; /* The response headers have been submitted. */
+    bool response_ended;
+    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
+    size_t trailer_count;
+};
+
+/* Schedules all submitted frames to be sent at the end of this event loop iteration. */
+void http2_schedule_flush(struct http2_connection *connection);
+
+/*
+ * Subtracts `cost` from the connection's abuse budget. Frames that create work without progress
+ * have a positive cost, and useful work has a negative cost. When the budget is exhausted, the
+ * connection is ended with ENHANCE_YOUR_CALM.
+ */
+void http2_charge(struct http2_connection *connection, int32_t cost);
+
+/* Sends RST_STREAM with the HTTP/2 error `code`. */
+void http2_reset(struct http2_stream *stream, uint32_t code);
+
+/* Removes the stream from the connection's count of pending responses, if it is counted. */
+void http2_clear_pending(struct http2_stream *stream);
+
+#endif

@@ -1,0 +1,15 @@
+/*
+ * Selects the HTTP version of each connection. No other module refers to both implementations.
+ */
+#ifndef METASTORE_APID_HTTP_NEGOTIATE_H
+#define METASTORE_APID_HTTP_NEGOTIATE_H
+
+#include "apid/http/private.h"
+
+/* Registers the protocols with a new server, whose options and event loop must be set. */
+void http_protocols_init(struct http_server *server);
+
+/* Detects whether a new connection uses HTTP/1 or HTTP/2, and starts the matching handler. */
+void http_negotiate(struct http_connection *connection);
+
+#endif

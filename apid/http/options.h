@@ -1,0 +1,49 @@
+/*
+ * Configuration of the HTTP server: its limits, and the callbacks that receive requests.
+ */
+#ifndef METASTORE_APID_HTTP_OPTIONS_H
+#define METASTORE_APID_HTTP_OPTIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "apid/http/request.h"
+#include "apid/http/tls.h"
+#include "common/config/config.h"
+
+struct http_exchange;
+
+struct http_options {
+    size_t body_max; /* Maximum size of a request body. Larger bodies are rejected with 413. */
+    /* Maximum total size of all request bodies. Above it, incomplete requests get 503. */
+    size_t bodies_max;
+    size_t responses_max; /* Maximum total size of unsent responses. See http_has_space(). */
+    /* At this limit, idle connections are closed and new connections wait. */
+    size_t connections_max;
+    /* A request that takes longer than this to arrive is rejected with 408. */
+    uint64_t arrival_timeout_ms;
+    /* A connection that is idle for this long between requests is closed. */
+    uint64_t idle_timeout_ms;
+    /* on_stalled is called if a client reads nothing from a stream for this long. */
+    uint64_t stall_timeout_ms;
+    char origins[MS_ORIGINS_BYTES]; /* Allowed CORS origins: "*" or a comma-separated list. */
+    bool use_tls;
+    struct tls_files tls; /* Borrowed only during http_create(). */
+    /* Borrowed copy of the last usable TLS files, used if `tls` cannot be loaded; or -1. */
+    int tls_copy_fd;
+    /*
+     * Called for each request. `input` is valid until the response ends or the client disconnects.
+     */
+    void (*on_request)(void *ctx, struct http_exchange *exchange,
+                       const struct request_input *input);
+    /*
+     * Called when the headers of an HTTP/2 request with a body have arrived. If it returns true,
+     * on_request is called immediately with input->is_partial set, and the body is streamed. If the
+     * callback is NULL, bodies are never streamed.
+     */
+    bool (*wants_stream)(void *ctx, const struct request_input *input);
+    void *ctx;
+};
+
+#endif

@@ -1,0 +1,69 @@
+/*
+ * The interface between the protocol-independent code and the implementations of HTTP/1 and HTTP/2.
+ *
+ * The server calls an implementation only through struct http_protocol. An implementation passes
+ * requests to the server through dispatch.h. negotiate.c selects the implementation of a
+ * connection.
+ */
+#ifndef METASTORE_APID_HTTP_PROTOCOL_H
+#define METASTORE_APID_HTTP_PROTOCOL_H
+
+#include "apid/http/private.h"
+#include "apid/http/response.h"
+
+/* Ways to ask a connection to close. None of them interrupts a dispatched request. */
+enum http_close {
+    HTTP_CLOSE_ANNOUNCE,   /* A drain has started, so ask the client to send no further requests. */
+    HTTP_CLOSE_GRACE_OVER, /* The requests that were in flight at the announcement have arrived. */
+    HTTP_CLOSE_WHEN_IDLE,  /* Close as soon as no request is in progress. */
+    HTTP_CLOSE_REJECT_INCOMPLETE, /* Like WHEN_IDLE, but do not wait for incomplete requests. */
+};
+
+/* Memory that requests hold, as measured by one periodic check. See request_limits.c. */
+struct http_usage {
+    struct ms_instant at;
+    size_t held_bytes;
+    size_t holders; /* Number of connections that hold memory. */
+    /*
+     * While held_bytes exceeds max_bytes, incomplete requests are rejected if they are at least
+     * min_age_ms old and their connection holds more than share_bytes.
+     */
+    size_t max_bytes;
+    size_t share_bytes;
+    uint64_t min_age_ms;
+};
+
+/* Adds the memory that the requests of one connection hold. */
+static inline void http_usage_add(struct http_usage *usage, size_t held_bytes)
+{
+    usage->held_bytes += held_bytes;
+    usage->holders += held_bytes > 0;
+}
+
+struct http_protocol {
+    bool is_multiplexed; /* A connection can carry several requests at once. */
+
+    /* Implements http_respond(). */
+    void (*respond)(struct http_exchange *exchange, const struct response *response);
+    /* Implements http_send_chunk(). Takes ownership of `chunk`. */
+    void (*send)(struct http_exchange *exchange, const struct response *headers,
+                 struct http_chunk *chunk, size_t len_bytes);
+    /* Implements http_end(). */
+    void (*end)(struct http_exchange *exchange, const struct response *end);
+    /* Implements http_set_retained_bytes(). NULL if request bodies are never streamed. */
+    void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
+    /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
+    void (*detect_disconnect)(struct http_exchange *exchange);
+
+    /* Returns true if the connection has no request in progress or arriving. */
+    bool (*is_idle)(const struct http_connection *connection);
+    /* Asks the connection to close. The connection stays valid until the event loop runs again. */
+    void (*close)(struct http_connection *connection, enum http_close how);
+
+    /* Enforces the timeouts of all the protocol's connections, and adds their memory to `usage`. */
+    void (*check_all)(struct http_server *server, struct http_usage *usage);
+    /* Rejects incomplete requests as `usage` specifies, and subtracts their memory from it. */
+    void (*evict)(struct http_server *server, struct http_usage *usage);
+};
+
+#endif
