@@ -247,7 +247,8 @@ def plan(quick):
         job.skip_if(SANITIZERS, "runs only without sanitizers")
 
     scripts = [Unittest("system/metastorectl/" + os.path.basename(path).removesuffix("_test.py"), path)
-               for path in sources("tests/ctl/*_test.py")] + [Unittest("runner", "tests/run_test.py")]
+               for path in sources("tests/ctl/*_test.py")]
+    scripts += [Unittest("runner", "tests/run_test.py"), Unittest("check_text", "tests/check_text_test.py")]
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
               for path in sources("tests/stress/*.c")]
     jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers)

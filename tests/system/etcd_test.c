@@ -1,6 +1,6 @@
 /*
  * Tests for the etcd v3 JSON API over HTTP/1.1, focused on the guarantees that must hold during
- * failures. tests/conformance/etcd_pairs.sh compares individual responses with those of etcd.
+ * failures. tests/conformance/etcd_replay.sh compares individual responses with those of etcd.
  */
 #include "tests/system/fixture.h"
 

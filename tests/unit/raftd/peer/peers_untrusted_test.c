@@ -121,7 +121,7 @@ Test(peers_untrusted, foreign_protocol_is_disconnected_with_a_key)
 
 Test(peers_untrusted, random_bytes_close_the_connection)
 {
-    uint64_t random = test_seed("peers_strangers");
+    uint64_t random = test_seed("peers_untrusted");
     struct network *network = network_create(true, 2);
 
     for (unsigned round = 0; round < 50; round++) {

@@ -149,8 +149,8 @@ Test(admin_backup, storaged_death_is_reported)
 Test(admin_backup, storaged_error_is_reported)
 {
     start_ready("FAKE_STORAGED=full");
-    expect_response("snapshot", "error: no room?for it");
-    expect_response(backup_line(""), "error: no room?for it");
+    expect_response("snapshot", "error: no space?for it");
+    expect_response(backup_line(""), "error: no space?for it");
     stop();
 }
 
