@@ -76,7 +76,7 @@ enum lin_result {
 
 /* Search limits. A value of 0 selects the default. */
 struct lin_limits {
-    size_t states_max;  /* Maximum visited states stored per key. Each uses 16 bytes. */
+    size_t states_max;  /* Maximum visited states stored per key. Each uses 44 bytes. */
     uint64_t steps_max; /* Maximum operations tried per key. */
 };
 

@@ -71,6 +71,62 @@ bool lin_items_next_revision(const struct lin_items *items, const struct lin_ite
     return false;
 }
 
+/* ---- operation semantics ---- */
+
+static bool condition_holds(const struct lin_operation *operation, const struct lin_state *state)
+{
+    switch (operation->condition) {
+    case LIN_ALWAYS:
+        return true;
+    case LIN_IF_REVISION:
+        return state->present && operation->expected != 0 && operation->expected == state->revision;
+    case LIN_IF_ABSENT:
+        return !state->present;
+    case LIN_IF_PRESENT:
+        return state->present;
+    }
+    return false;
+}
+
+static enum lin_fit fit_get(const struct lin_item *item, const struct lin_state *state)
+{
+    const struct lin_operation *get = &item->operation;
+    bool fits;
+
+    if (get->outcome == LIN_DONE) {
+        fits = state->present && item->value == state->value &&
+               (get->revision == 0 || get->revision == state->revision);
+    } else {
+        fits = !state->present;
+    }
+    return fits ? LIN_FIT_NOTHING : LIN_FIT_NEVER;
+}
+
+enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *state)
+{
+    const struct lin_operation *operation = &item->operation;
+    bool holds = condition_holds(operation, state);
+
+    if (operation->outcome == LIN_REJECTED) {
+        return holds ? LIN_FIT_NEVER : LIN_FIT_NOTHING;
+    }
+    if (!holds) {
+        return LIN_FIT_NEVER;
+    }
+    switch (operation->kind) {
+    case LIN_GET:
+        return fit_get(item, state);
+    case LIN_PUT:
+        return LIN_FIT_CHANGE;
+    case LIN_DELETE:
+        if (operation->outcome == LIN_ABSENT) {
+            return state->present ? LIN_FIT_NEVER : LIN_FIT_NOTHING;
+        }
+        return state->present ? LIN_FIT_CHANGE : LIN_FIT_NEVER;
+    }
+    return LIN_FIT_NEVER;
+}
+
 /* ---- preparation ----------------------------------------------------------------------------- */
 
 /* What the history shows about a value that a GET returned. */

@@ -69,6 +69,14 @@ struct lin_items {
     size_t completed_count;
 };
 
+/* How an operation relates to a state of its key. */
+enum lin_fit {
+    LIN_FIT_NEVER,   /* The operation cannot run in this state, or is pending and would have no
+                        effect. */
+    LIN_FIT_NOTHING, /* The operation matches the state and does not change it. */
+    LIN_FIT_CHANGE,  /* The operation matches the state and changes it. */
+};
+
 /* Returns a 64-bit hash of a number. */
 uint64_t lin_mix(uint64_t number);
 
@@ -77,6 +85,9 @@ int lin_items_init(struct lin_items *items, const struct lin_operation *operatio
 
 /* Frees the preprocessed data. */
 void lin_items_fini(struct lin_items *items);
+
+/* Returns whether the item can run in `state`, and whether it then changes the state. */
+enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *state);
 
 /*
  * Iterates over the revisions that a write could have after `state`. Set *choice to 0 before the

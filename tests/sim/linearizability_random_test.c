@@ -342,33 +342,41 @@ Test(linearizability_random, agrees_with_trying_every_order_of_equal_values_with
     compare_with_brute_force(test_seed("equal values, revisions"), &shape, 20000);
 }
 
-/*
- * The bounded search leaves about one history in thousands undecided, but must never reject a valid
- * history.
- */
+/* Generates a long valid history from the seed, and asserts that the checker accepts it. */
+static void expect_accepted(uint64_t seed, const struct lin_limits *limits)
+{
+    uint64_t random = seed;
+    const struct shape shape = {
+        .clients = 2 + test_random_below(&random, 12),
+        .operations = 200 + test_random_below(&random, 2000),
+        .keys = 1 + test_random_below(&random, KEYS_MAX),
+        .unknown_percent = (unsigned)test_random_below(&random, 6),
+        .values = (unsigned)(test_random_below(&random, 3) == 0 ? 50 : 0),
+        .revisions = test_random_below(&random, 2) == 0,
+    };
+
+    make_history(&random, &shape);
+    cr_assert_eq(linearizability_check(history, shape.operations, limits, &report), MS_OK);
+    cr_assert_eq(report.result, LIN_OK, "MS_SEED=%" PRIu64 "\n%s", seed, report.text);
+}
+
 Test(linearizability_random, accepts_valid_histories)
 {
     uint64_t seed = test_seed("valid histories");
-    unsigned undecided = 0;
 
     for (uint64_t round = 0; round < 60; round++) {
-        uint64_t random = seed + round;
-        const struct shape shape = {
-            .clients = 2 + test_random_below(&random, 12),
-            .operations = 200 + test_random_below(&random, 2000),
-            .keys = 1 + test_random_below(&random, KEYS_MAX),
-            .unknown_percent = (unsigned)test_random_below(&random, 6),
-            .values = (unsigned)(test_random_below(&random, 3) == 0 ? 50 : 0),
-            .revisions = test_random_below(&random, 2) == 0,
-        };
-
-        make_history(&random, &shape);
-        cr_assert_eq(linearizability_check(history, shape.operations, NULL, &report), MS_OK);
-        cr_assert_neq(report.result, LIN_VIOLATED, "MS_SEED=%" PRIu64 "\n%s", seed + round,
-                      report.text);
-        undecided += report.result == LIN_UNDECIDED;
+        expect_accepted(seed + round, NULL);
     }
-    cr_assert_leq(undecided, 1, "too many histories were undecided");
+}
+
+/* These histories have one key, a dozen clients and many writes with an unknown outcome. */
+Test(linearizability_random, accepts_hard_histories_with_little_effort)
+{
+    const struct lin_limits limits = {.steps_max = 10 * 1000 * 1000};
+
+    expect_accepted(2209, &limits);
+    expect_accepted(2821, &limits);
+    expect_accepted(41180, &limits); /* The search must postpone a pending write. */
 }
 
 /* A stale read at the end of a long history must be found and explained in a few lines. */

@@ -13,23 +13,42 @@
  *   - Of several equivalent pending operations, only the first is tried.
  *   - A pending write is useful only if another operation depends on it before the next write.
  *   - An operation that mentions a revision must be ordered before any higher revision.
- *   - A node that was already visited is a dead end. Nodes are identified by a 128-bit hash,
- *     so the chance of a collision is negligible.
+ *   - A node is a dead end if a visited node had the same state and the same completed operations,
+ *     and had used a subset of its pending writes. An unused pending write only adds choices.
+ *     States and completed operations are compared by a 128-bit hash, so the chance of a collision
+ *     is negligible.
  *
  * A write with an unknown revision still has a revision, higher than the previous one. The search
  * tries each relevant candidate from lin_items_next_revision().
+ *
+ * The search can reach its limits if it uses a pending write early and needs it much later, because
+ * it then backtracks through everything in between. lin_search() postpones such a write and
+ * retries.
  */
 #include "tests/sim/linearizability_search.h"
 
 #include <assert.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/err.h"
 #include "tests/sim/linearizability_items.h"
 
 enum {
-    VISITED_FIRST = 256 /* Initial number of slots. Must be a power of two. */
+    VISITS_INITIAL = 256, /* Initial capacity of the visit table. Must be a power of two. */
+    RETRIES_MAX = 3
+};
+
+/* The record of a visited node. Records are identified by their index in search.visits. */
+struct visit {
+    struct lin_hash hash; /* Hash of the state and of the completed items that are ordered. */
+    uint32_t next;        /* The next visit in the same bucket, or LIN_NOTHING. */
+    uint32_t item;        /* The item that led to this node, or LIN_NOTHING at the root. */
+    /* The nearest visit on the path to this node, itself included, whose item is pending. */
+    uint32_t last_pending;
+    uint32_t previous_pending; /* The parent's last_pending. */
+    bool on_stack;             /* True while the node is on the search stack. */
 };
 
 /* A search node and its position among the candidate operations. */
@@ -37,11 +56,18 @@ struct node {
     struct lin_state state;   /* State of the key at this node. */
     uint64_t earliest_return; /* Earliest return time of the completed items already tried. */
     size_t trail;             /* Length of the trail before the operation that led to this node. */
-    size_t named;  /* Number of leading elements of items.named that are already ordered. */
-    uint32_t item; /* The last item tried, or LIN_NOTHING. */
-    size_t choice; /* Revision candidate for `item`; see lin_items_next_revision(). */
-    bool pending;  /* True while iterating over the pending list instead of the completed list. */
-    bool idle;     /* True if a pending write led here and no operation has depended on it yet. */
+    size_t named;   /* Number of leading elements of items.named that are already ordered. */
+    uint32_t visit; /* This node's record, or LIN_NOTHING if it has none. */
+    uint32_t item;  /* The last item tried, or LIN_NOTHING. */
+    size_t choice;  /* Revision candidate for `item`; see lin_items_next_revision(). */
+    bool pending;   /* True while iterating over the pending list instead of the completed list. */
+    bool idle;      /* True if a pending write led here and no operation has depended on it yet. */
+};
+
+/* A pending write that was already used when the search needed it at its furthest dead end. */
+struct postponement {
+    size_t place;   /* The write's position in the input, or SIZE_MAX if there is no such write. */
+    uint64_t until; /* The invocation time of the operation that needed the write. */
 };
 
 struct search {
@@ -51,12 +77,15 @@ struct search {
     size_t depth;
     uint32_t *trail; /* The items ordered so far, in order. */
     size_t trail_length;
-    struct lin_hash ordered_hash; /* Hash of the set of items on the trail. */
-    struct lin_hash *visited;     /* Hash table with open addressing. An all-zero slot is free. */
-    size_t visited_slots;
-    size_t visited_count;
+    struct lin_hash ordered_hash; /* Hash of the set of completed items on the trail. */
+    struct visit *visits;
+    uint32_t *buckets;     /* Hash table with chaining: the first visit of each bucket. */
+    size_t visit_capacity; /* Number of elements in both `visits` and `buckets`. */
+    size_t visit_count;
     const struct lin_limits *limits;
     uint64_t steps;
+    size_t fewest_left; /* The lowest completed_left at a dead end. */
+    struct postponement postponement;
 };
 
 /* ---- hashing --------------------------------------------------------------------------------- */
@@ -71,15 +100,13 @@ static void toggle(struct lin_hash *set, struct lin_hash member)
 static struct lin_hash node_hash(const struct search *search, const struct lin_state *state)
 {
     uint64_t packed = ((uint64_t)state->value << 1) | state->present;
-    struct lin_hash hash = {
+
+    return (struct lin_hash){
         .low = lin_mix(search->ordered_hash.low + lin_mix(packed + UINT64_C(0x9e3779b97f4a7c15)) +
                        3 * lin_mix(state->revision + UINT64_C(0xd1b54a32d192ed03))),
         .high = lin_mix(search->ordered_hash.high + lin_mix(packed + UINT64_C(0x8cb92ba72f3d8dd7)) +
                         5 * lin_mix(state->revision + UINT64_C(0xaef17502108ef2d9))),
     };
-
-    hash.low |= 1; /* Never return zero, which marks a free slot. */
-    return hash;
 }
 
 static bool same_hash(struct lin_hash a, struct lin_hash b)
@@ -87,124 +114,96 @@ static bool same_hash(struct lin_hash a, struct lin_hash b)
     return a.low == b.low && a.high == b.high;
 }
 
-static struct lin_hash *visited_slot(struct lin_hash *slots, size_t slot_count,
-                                     struct lin_hash hash)
-{
-    size_t at = hash.high & (slot_count - 1);
+/* ---- visited nodes ---- */
 
-    while (slots[at].low != 0 && !same_hash(slots[at], hash)) {
-        at = (at + 1) & (slot_count - 1);
-    }
-    return &slots[at];
+static uint32_t *bucket_of(const struct search *search, struct lin_hash hash)
+{
+    return &search->buckets[hash.high & (search->visit_capacity - 1)];
 }
 
-static int visited_grow(struct search *search)
+static void link_visit(struct search *search, uint32_t number)
 {
-    size_t slots = search->visited_slots == 0 ? VISITED_FIRST : 2 * search->visited_slots;
-    struct lin_hash *fresh = calloc(slots, sizeof(*fresh));
+    uint32_t *bucket = bucket_of(search, search->visits[number].hash);
 
-    if (fresh == NULL) {
+    search->visits[number].next = *bucket;
+    *bucket = number;
+}
+
+static int grow_visits(struct search *search)
+{
+    size_t capacity = search->visit_capacity == 0 ? VISITS_INITIAL : 2 * search->visit_capacity;
+    struct visit *visits = realloc(search->visits, capacity * sizeof(*visits));
+
+    if (visits == NULL) {
         return MS_ENOMEM;
     }
-    for (size_t i = 0; i < search->visited_slots; i++) {
-        if (search->visited[i].low != 0) {
-            *visited_slot(fresh, slots, search->visited[i]) = search->visited[i];
+    search->visits = visits;
+    free(search->buckets);
+    search->buckets = malloc(capacity * sizeof(*search->buckets));
+    if (search->buckets == NULL) {
+        return MS_ENOMEM;
+    }
+    search->visit_capacity = capacity;
+    for (size_t i = 0; i < capacity; i++) {
+        search->buckets[i] = LIN_NOTHING;
+    }
+    for (uint32_t i = 0; i < search->visit_count; i++) {
+        link_visit(search, i);
+    }
+    return MS_OK;
+}
+
+/* Returns true if the current node has used every pending write that the visited node had used. */
+static bool used_pending_writes_of(struct search *search, const struct visit *visit)
+{
+    /* The rest of the chain from a node on the stack is part of the current path. */
+    for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
+         i = search->visits[i].previous_pending) {
+        search->steps++;
+        if (!search->items.items[search->visits[i].item].ordered) {
+            return false;
         }
     }
-    free(search->visited);
-    search->visited = fresh;
-    search->visited_slots = slots;
-    return MS_OK;
+    return true;
 }
 
 /*
- * Records the current node as visited. Returns MS_EEXIST if it was visited before, and MS_EFULL at
- * the state limit.
+ * Records the top node as visited. Returns MS_EEXIST if an earlier visit makes the node a dead end,
+ * and MS_EFULL at the state limit.
  */
-static int visited_add(struct search *search, const struct lin_state *state)
+static int add_visit(struct search *search)
 {
-    struct lin_hash hash = node_hash(search, state);
-    struct lin_hash *slot;
+    struct node *node = &search->nodes[search->depth - 1];
+    struct visit visit = {
+        .hash = node_hash(search, &node->state),
+        .item = LIN_NOTHING,
+        .last_pending = LIN_NOTHING,
+        .previous_pending = LIN_NOTHING,
+        .on_stack = true,
+    };
 
-    if (search->visited_count * 2 >= search->visited_slots) {
-        int rc = visited_grow(search);
-
-        if (rc != MS_OK) {
-            return rc;
+    if (search->visit_count == search->visit_capacity && grow_visits(search) != MS_OK) {
+        return MS_ENOMEM;
+    }
+    for (uint32_t i = *bucket_of(search, visit.hash); i != LIN_NOTHING;
+         i = search->visits[i].next) {
+        if (same_hash(search->visits[i].hash, visit.hash) &&
+            used_pending_writes_of(search, &search->visits[i])) {
+            return MS_EEXIST;
         }
     }
-    slot = visited_slot(search->visited, search->visited_slots, hash);
-    if (slot->low != 0) {
-        return MS_EEXIST;
-    }
-    if (search->visited_count >= search->limits->states_max) {
+    if (search->visit_count >= search->limits->states_max) {
         return MS_EFULL;
     }
-    *slot = hash;
-    search->visited_count++;
+    node->visit = (uint32_t)search->visit_count++;
+    if (search->depth > 1) {
+        visit.item = node[-1].item;
+        visit.previous_pending = search->visits[node[-1].visit].last_pending;
+        visit.last_pending = node[-1].pending ? node->visit : visit.previous_pending;
+    }
+    search->visits[node->visit] = visit;
+    link_visit(search, node->visit);
     return MS_OK;
-}
-
-/* ---- operation semantics ---- */
-
-enum fit {
-    FIT_NEVER, /* The operation cannot run in this state, or is pending and would have no effect. */
-    FIT_NOTHING, /* The operation matches the state and does not change it. */
-    FIT_CHANGE,  /* The operation matches the state and changes it. */
-};
-
-static bool condition_holds(const struct lin_operation *operation, const struct lin_state *state)
-{
-    switch (operation->condition) {
-    case LIN_ALWAYS:
-        return true;
-    case LIN_IF_REVISION:
-        return state->present && operation->expected != 0 && operation->expected == state->revision;
-    case LIN_IF_ABSENT:
-        return !state->present;
-    case LIN_IF_PRESENT:
-        return state->present;
-    }
-    return false;
-}
-
-static enum fit fit_get(const struct lin_item *item, const struct lin_state *state)
-{
-    const struct lin_operation *get = &item->operation;
-    bool fits;
-
-    if (get->outcome == LIN_DONE) {
-        fits = state->present && item->value == state->value &&
-               (get->revision == 0 || get->revision == state->revision);
-    } else {
-        fits = !state->present;
-    }
-    return fits ? FIT_NOTHING : FIT_NEVER;
-}
-
-static enum fit fit_of(const struct lin_item *item, const struct lin_state *state)
-{
-    const struct lin_operation *operation = &item->operation;
-    bool holds = condition_holds(operation, state);
-
-    if (operation->outcome == LIN_REJECTED) {
-        return holds ? FIT_NEVER : FIT_NOTHING;
-    }
-    if (!holds) {
-        return FIT_NEVER;
-    }
-    switch (operation->kind) {
-    case LIN_GET:
-        return fit_get(item, state);
-    case LIN_PUT:
-        return FIT_CHANGE;
-    case LIN_DELETE:
-        if (operation->outcome == LIN_ABSENT) {
-            return state->present ? FIT_NEVER : FIT_NOTHING;
-        }
-        return state->present ? FIT_CHANGE : FIT_NEVER;
-    }
-    return FIT_NEVER;
 }
 
 /* ---- the search ------------------------------------------------------------------------------ */
@@ -233,8 +232,10 @@ static void put_in_order(struct search *search, uint32_t number)
     if (item->next != LIN_NOTHING) {
         search->items.items[item->next].prev = item->prev;
     }
-    search->completed_left -= is_completed(item);
-    toggle(&search->ordered_hash, item->hash);
+    if (is_completed(item)) {
+        search->completed_left--;
+        toggle(&search->ordered_hash, item->hash);
+    }
     search->trail[search->trail_length++] = number;
 }
 
@@ -253,8 +254,10 @@ static void take_back(struct search *search)
     if (item->next != LIN_NOTHING) {
         search->items.items[item->next].prev = number;
     }
-    search->completed_left += is_completed(item);
-    toggle(&search->ordered_hash, item->hash);
+    if (is_completed(item)) {
+        search->completed_left++;
+        toggle(&search->ordered_hash, item->hash);
+    }
 }
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
@@ -280,7 +283,7 @@ static void absorb(struct search *search, const struct lin_state *state)
                 break;
             }
             search->steps++;
-            if (fit_of(item, state) == FIT_NOTHING) {
+            if (lin_item_fit(item, state) == LIN_FIT_NOTHING) {
                 put_in_order(search, i);
                 again = true;
             } else {
@@ -339,6 +342,7 @@ static void push_node(struct search *search, const struct lin_state *state, uint
         .state = *state,
         .earliest_return = UINT64_MAX,
         .trail = search->trail_length,
+        .visit = LIN_NOTHING,
         .item = LIN_NOTHING,
     };
     if (number != LIN_NOTHING) {
@@ -364,7 +368,8 @@ static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
     /* An idle node always has a parent. */
-    return node->idle && fit_of(item, &search->nodes[search->depth - 2].state) == FIT_CHANGE;
+    return node->idle &&
+           lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
 
 /* Returns true if an unordered item requires a revision lower than `revision`. */
@@ -397,7 +402,8 @@ static bool descend(struct search *search)
             const struct lin_item *item = &search->items.items[node->item];
 
             search->steps++;
-            if (fit_of(item, &node->state) == FIT_CHANGE && !skips_over(search, node, item) &&
+            if (lin_item_fit(item, &node->state) == LIN_FIT_CHANGE &&
+                !skips_over(search, node, item) &&
                 lin_items_next_revision(&search->items, item, &node->state, &node->choice,
                                         &revision)) {
                 const bool put = item->operation.kind == LIN_PUT;
@@ -425,10 +431,49 @@ static bool descend(struct search *search)
 /* Pops the top node and undoes the ordering of its operations. */
 static void ascend(struct search *search)
 {
-    size_t trail = search->nodes[--search->depth].trail;
+    const struct node *node = &search->nodes[--search->depth];
 
-    while (search->trail_length > trail) {
+    if (node->visit != LIN_NOTHING) {
+        search->visits[node->visit].on_stack = false;
+    }
+    while (search->trail_length > node->trail) {
         take_back(search);
+    }
+}
+
+/* At the furthest dead end so far, finds the last used pending write that would resolve it. */
+static void note_dead_end(struct search *search)
+{
+    const struct lin_item *items = search->items.items;
+    const struct lin_item *blocked = &items[search->items.completed_head];
+    const struct visit *visits = search->visits;
+
+    if (search->completed_left >= search->fewest_left) {
+        return;
+    }
+    search->fewest_left = search->completed_left;
+    search->postponement.place = SIZE_MAX;
+    /* The operation that returned first holds back all later ones. */
+    for (uint32_t i = blocked->next;
+         i != LIN_NOTHING && items[i].operation.invoked <= blocked->operation.returned;
+         i = items[i].next) {
+        if (items[i].operation.returned < blocked->operation.returned) {
+            blocked = &items[i];
+        }
+    }
+    for (uint32_t i = visits[search->nodes[search->depth - 1].visit].last_pending; i != LIN_NOTHING;
+         i = visits[i].previous_pending) {
+        const struct lin_item *write = &items[visits[i].item];
+        const struct lin_state after = {
+            .present = write->operation.kind == LIN_PUT,
+            .value = write->value,
+            .revision = blocked->operation.revision,
+        };
+
+        if (lin_item_fit(blocked, &after) != LIN_FIT_NEVER) {
+            search->postponement = (struct postponement){write->place, blocked->operation.invoked};
+            return;
+        }
     }
 }
 
@@ -444,7 +489,7 @@ static int run(struct search *search, enum lin_result *result)
             *result = LIN_OK;
             return MS_OK;
         }
-        rc = visited_add(search, &search->nodes[search->depth - 1].state);
+        rc = add_visit(search);
         if (rc == MS_EFULL || search->steps > search->limits->steps_max) {
             *result = LIN_UNDECIDED;
             return MS_OK;
@@ -455,6 +500,7 @@ static int run(struct search *search, enum lin_result *result)
             return rc;
         }
         while (search->depth > 0 && !descend(search)) {
+            note_dead_end(search);
             ascend(search);
         }
         if (search->depth == 0) {
@@ -464,10 +510,12 @@ static int run(struct search *search, enum lin_result *result)
     }
 }
 
-int lin_search(const struct lin_operation *operations, size_t count,
-               const struct lin_limits *limits, enum lin_result *result, uint64_t *steps)
+static int search_once(const struct lin_operation *operations, size_t count,
+                       const struct lin_limits *limits, enum lin_result *result, uint64_t *steps,
+                       struct postponement *postponement)
 {
-    struct search search = {.limits = limits};
+    struct search search = {
+        .limits = limits, .fewest_left = SIZE_MAX, .postponement.place = SIZE_MAX};
     int rc;
 
     assert(count < LIN_NOTHING / 2);
@@ -486,9 +534,46 @@ int lin_search(const struct lin_operation *operations, size_t count,
 
 out:
     *steps += search.steps;
-    free(search.visited);
+    *postponement = search.postponement;
+    free(search.buckets);
+    free(search.visits);
     free(search.trail);
     free(search.nodes);
     lin_items_fini(&search.items);
+    return rc;
+}
+
+int lin_search(const struct lin_operation *operations, size_t count,
+               const struct lin_limits *limits, enum lin_result *result, uint64_t *steps)
+{
+    struct postponement postponement;
+    struct lin_operation *stricter;
+    enum lin_result retried = LIN_UNDECIDED;
+    int rc = search_once(operations, count, limits, result, steps, &postponement);
+
+    if (rc != MS_OK || *result != LIN_UNDECIDED || postponement.place == SIZE_MAX) {
+        return rc;
+    }
+    stricter = malloc(count * sizeof(*stricter));
+    if (stricter == NULL) {
+        return MS_ENOMEM;
+    }
+    memcpy(stricter, operations, count * sizeof(*stricter));
+    for (int i = 0; i < RETRIES_MAX && rc == MS_OK && retried == LIN_UNDECIDED &&
+                    postponement.place != SIZE_MAX;
+         i++) {
+        struct lin_operation *write = &stricter[postponement.place];
+
+        if (write->invoked >= postponement.until) {
+            break;
+        }
+        write->invoked = postponement.until;
+        rc = search_once(stricter, count, limits, &retried, steps, &postponement);
+    }
+    /* An order for the stricter history is valid for the original. A violation proves nothing. */
+    if (rc == MS_OK && retried == LIN_OK) {
+        *result = LIN_OK;
+    }
+    free(stricter);
     return rc;
 }
