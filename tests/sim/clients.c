@@ -112,6 +112,7 @@ void clients_check_history(struct sim *sim)
         report_fail("linearizability", "%s\n%s", ms_status_text(rc), report->text);
     }
     sim->totals->operations += sim->clients->count;
+    sim->totals->histories++;
     sim->totals->undecided += report->result == LIN_UNDECIDED;
     free(report);
 }

@@ -4,7 +4,8 @@
  *   sim [--seeds N] [--shard I/N] [--seconds T] [--steps N] [--seed S [--trace]]
  *
  * The first line of output shows the base seed, which MS_SEED can set. The regression seeds run
- * first. --seed runs only the given seed.
+ * first. --seed runs only the given seed. The program also fails if the linearizability checker
+ * leaves more than UNDECIDED_PERCENT_MAX percent of the histories undecided.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -17,7 +18,8 @@
 
 #include "tests/sim/sim.h"
 
-#define SEEDS_DEFAULT 2000
+#define SEEDS_DEFAULT         2000
+#define UNDECIDED_PERCENT_MAX 1
 
 /*
  * Seeds that detect rare bugs, each annotated with the bug. These seeds always run first. Changing
@@ -126,17 +128,18 @@ static void show_progress(uint64_t done, bool end)
     }
 }
 
-static void show_totals(uint64_t seeds, const struct sim_totals *totals)
+static void show_totals(const struct sim_totals *totals)
 {
     (void)printf(
         "%" PRIu64 " events: %" PRIu64 " entries committed, %" PRIu64 " leaders, %" PRIu64 " "
         "membership changes, %" PRIu64 " snapshots received, %" PRIu64 " processes "
         "killed, %" PRIu64 " allocation failures, %" PRIu64 " client operations, %" PRIu64 " "
-        "ReadIndex reads, %" PRIu64 " lease reads, %" PRIu64 " histories undecided\n",
+        "ReadIndex reads, %" PRIu64 " lease reads\n",
         totals->events, totals->entries, totals->leaders, totals->changes, totals->snapshots,
         totals->crashes, totals->alloc_failures, totals->operations, totals->index_reads,
-        totals->lease_reads, totals->undecided);
-    (void)printf("%" PRIu64 " seeds, no invariant broken\n", seeds);
+        totals->lease_reads);
+    (void)printf("%" PRIu64 " of %" PRIu64 " histories undecided (%.2f%%)\n", totals->undecided,
+                 totals->histories, 100.0 * (double)totals->undecided / (double)totals->histories);
 }
 
 static uint64_t run_many(const struct arguments *arguments, uint64_t first,
@@ -178,6 +181,13 @@ int main(int argc, char **argv)
     } else {
         done = run_many(&arguments, test_seed("sim"), &totals);
     }
-    show_totals(done, &totals);
+    show_totals(&totals);
+    /* An undecided history was not checked, so it could hide a violation. */
+    if (totals.undecided * 100 > totals.histories * UNDECIDED_PERCENT_MAX) {
+        (void)printf("FAIL: more than %d%% of the histories are undecided\n",
+                     UNDECIDED_PERCENT_MAX);
+        return 1;
+    }
+    (void)printf("%" PRIu64 " seeds, no invariant broken\n", done);
     return 0;
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs the simulation on all cores, dividing the seeds among them. Usage: run.sh PROGRAM [OPTION]...
-# The first line of output is the base seed. Set MS_SEED to that value to repeat the run.
-# The first failure stops all processes.
+# Usage: run.sh PROGRAM [OPTION]...
+#
+# Runs one shard of the simulation's seeds on each core, and stops at the first failure. The first
+# line of output shows the base seed. Set MS_SEED to that value to replay the run.
 set -u
 program=$1
 shift
@@ -36,5 +37,7 @@ done
 for ((i = 1; i <= shards; i++)); do
     tail -n +2 "$output/$i"
 done
-awk '/ seeds, no invariant broken$/ { seeds += $1 } END { print seeds " seeds in total, no invariant broken" }' \
-    "$output"/*
+awk '/ seeds, no invariant broken$/ { seeds += $1 }
+     / histories undecided / { undecided += $1; histories += $3 }
+     END { printf "%d seeds, no invariant broken, %.2f%% of histories undecided\n",
+                  seeds, 100 * undecided / histories }' "$output"/*

@@ -168,6 +168,7 @@ struct sim_totals {
     uint64_t entries;        /* Entries committed. */
     uint64_t leaders;        /* Leaders elected. */
     uint64_t operations;     /* Client operations checked for linearizability. */
+    uint64_t histories;      /* Histories checked for linearizability, one per run. */
     uint64_t undecided;      /* Histories on which the linearizability check reached its limit. */
     uint64_t index_reads;    /* Reads served with ReadIndex. */
     uint64_t lease_reads;    /* Reads served from the leader lease. */
