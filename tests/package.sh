@@ -98,7 +98,8 @@ case $1 in
 *)
     lintian --allow-root --fail-on error,warning "$1"
     if ! unshare --mount true 2>/dev/null || [ ! -x /lib/systemd/systemd ] || [ ! -w "$(findmnt -n -f -t cgroup2 -o TARGET)" ]; then
-        echo "package: lintian passed; the installation test was skipped because it needs root, systemd and cgroup2"
+        echo "package: lintian passed"
+        echo "SKIP: installing the package needs root, systemd and cgroup2"
         exit 0
     fi
     dir=$(mktemp -d)

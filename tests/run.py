@@ -5,8 +5,8 @@ plan() lists the jobs. A job is either a Criterion binary or a step, which is an
 Jobs that use one core and do not measure time run in parallel. Exclusive jobs run afterwards, one
 at a time. Every job runs exactly once: a failure is never retried.
 
-A step reports a check that it could not run by printing a line "SKIP: reason". It exits with
-status 77 if it ran nothing at all. The summary counts skipped tests by reason, never as passed.
+A step or a Criterion test reports a check that it left out by printing a line "SKIP: reason". A step
+exits with status 77 if it ran nothing at all. The summary counts skips by reason, never as passed.
 
 The exit status is non-zero if a job failed, crashed, timed out or left a sanitizer report.
 
@@ -145,6 +145,7 @@ class Criterion(Job):
         # Criterion also prints SKIP for the tests that --filter excludes.
         skips = re.findall(r"^\[SKIP\] \S+: (.*)", text, re.MULTILINE)
         self.skips = [reason for reason in skips if reason != "Test is disabled"]
+        self.skips += re.findall(r"^SKIP: (.*)", text, re.MULTILINE)
         self.passed = len(re.findall(r"^\[PASS\] ", text, re.MULTILINE))
         self.failed = len(set(re.findall(r"^\[FAIL\] (\S+):", text, re.MULTILINE)))
         self.crashed = len(re.findall(r"^\[FAIL\] .*CRASH!", text, re.MULTILINE))
@@ -190,7 +191,7 @@ def rocksdb_system_jobs():
     jobs = [Criterion(f"tests/system/{suite}_test.c", suffix="@rocksdb", suite=suite,
                       env=state | {"MS_TEST_RAFT_LOG": "rocksdb"}) for suite in ROCKSDB_SUITES]
     jobs.append(Criterion("tests/system/log_repair_test.c", suffix="@rocksdb", env=state))
-    return jobs if WITH_ROCKSDB else []
+    return [job.skip_if(not WITH_ROCKSDB, "this build does not include RocksDB") for job in jobs]
 
 
 def compatibility_jobs():

@@ -240,6 +240,9 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     bool good;
 
     cluster_init(&cluster, initial_members, initial_members + SPARE_NODES, arguments);
+    if (!cluster_can_cut(&cluster)) {
+        (void)printf("SKIP: network partitions are unavailable (%s)\n", cluster.cannot_cut_reason);
+    }
     for (size_t i = 0; mixed && i < cluster.node_count; i++) {
         cluster.node_arguments[i] = kinds[i % (sizeof(kinds) / sizeof(kinds[0]))];
     }

@@ -464,6 +464,9 @@ static bool run(unsigned seconds, uint64_t seed)
     node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
                "--history", "2000", "--log-level", "warn", NULL);
     enforced = !is_sanitized();
+    if (!enforced) {
+        (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
+    }
     write_steady_keys();
     for (unsigned i = 0; i < WRITERS; i++) {
         ledger_init(&writers[i].ledger, i);

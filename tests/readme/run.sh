@@ -8,7 +8,7 @@ base=$1/readme/debian.tar
 
 if [ $$ -ne 1 ]; then
     if ! unshare --mount --pid --fork true 2>/dev/null; then
-        echo "skipped: needs root"
+        echo "SKIP: needs root and mount namespaces"
         exit 0
     fi
     deploy/install-deps.sh debootstrap git python3

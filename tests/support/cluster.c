@@ -75,19 +75,13 @@ static void prepare(struct cluster *cluster, size_t position)
 void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
                   const char *const *arguments)
 {
-    const char *reason = "";
-
     check_that(initial_members <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes",
                node_count);
     memset(cluster, 0, sizeof(*cluster));
     cluster->initial_members = initial_members;
     cluster->node_count = node_count;
     cluster->arguments = arguments;
-    if (!cluster_network_create(&cluster->network, node_count, &reason)) {
-        (void)printf("network partitions are unavailable (%s); skipping the steps that need "
-                     "them\n",
-                     reason);
-    }
+    (void)cluster_network_create(&cluster->network, node_count, &cluster->cannot_cut_reason);
     for (size_t i = 0; i < node_count; i++) {
         prepare(cluster, i);
     }

@@ -40,6 +40,7 @@ struct cluster {
     struct cluster_node nodes[CLUSTER_NODES_MAX];
     /* If test_ns_fd is -1, all nodes use 127.0.0.1 and cannot be partitioned. */
     struct cluster_network network;
+    const char *cannot_cut_reason; /* Set if cluster_can_cut() is false. Report it as a skip. */
     char key_path[192];
     const char *const *arguments; /* Borrowed, NULL-terminated arguments for every node. */
     const char *const *node_arguments[CLUSTER_NODES_MAX]; /* Extra arguments per node, or NULL. */

@@ -118,6 +118,8 @@ static void assert_unharmed_within(long max_kb)
     cr_assert_leq(peak_kb, max_kb, "apid's peak memory was %ld kB", peak_kb);
 #else
     (void)max_kb;
+    (void)printf("SKIP: peak memory is not checked under a sanitizer\n");
+    (void)fflush(stdout);
 #endif
 }
 

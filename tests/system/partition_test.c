@@ -80,7 +80,7 @@ static void run(enum direction direction)
     cluster_init(&cluster, NODES, NODES, NULL);
     if (!cluster_can_cut(&cluster)) {
         cluster_fini(&cluster, true);
-        cr_skip_test("network partitions are unavailable");
+        cr_skip_test("network partitions are unavailable (%s)", cluster.cannot_cut_reason);
     }
     leader = cluster_start();
     start_reader(&reader, leader);

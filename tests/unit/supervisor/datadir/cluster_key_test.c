@@ -108,13 +108,19 @@ Test(cluster_key, group_may_read_root_owned_file)
 {
     uint8_t key[MS_CLUSTER_KEY_BYTES];
 
-    write_file("01234567890123456789012345678901", 32, 0640);
     if (geteuid() != 0) {
-        expect_error(MS_EPERM, "chmod 600");
-        return;
+        cr_skip("needs root");
     }
+    write_file("01234567890123456789012345678901", 32, 0640);
     cr_assert_eq(cluster_key_read(path, key, NULL), MS_OK);
-    cr_assert_eq(chown(path, 12345, 12345), 0);
+}
+
+Test(cluster_key, group_may_not_read_file_of_another_owner)
+{
+    write_file("01234567890123456789012345678901", 32, 0640);
+    if (geteuid() == 0) {
+        cr_assert_eq(chown(path, 12345, 12345), 0);
+    }
     expect_error(MS_EPERM, "chmod 600");
 }
 
