@@ -41,30 +41,12 @@ void console_init(struct console *console)
                    hash);
 }
 
-/* If `text` begins with `start`, removes that prefix and returns true. */
-static bool skip(struct request_text *text, const char *start)
-{
-    const size_t len_bytes = strlen(start);
-
-    if (text->len_bytes < len_bytes || memcmp(text->data, start, len_bytes) != 0) {
-        return false;
-    }
-    text->data += len_bytes;
-    text->len_bytes -= len_bytes;
-    return true;
-}
-
-static bool is_text(struct request_text text, const char *wanted)
-{
-    return skip(&text, wanted) && text.len_bytes == 0;
-}
-
 bool console_matches_request(const struct request_input *input)
 {
-    struct request_text target = input->target;
-
-    return skip(&target, ROOT) && input->framing == FRAMING_VALID && !input->is_too_large &&
-           (is_text(input->method, "GET") || is_text(input->method, "HEAD"));
+    return request_text_starts_with(input->target, ROOT) && input->framing == FRAMING_VALID &&
+           !input->is_too_large &&
+           (request_text_equals(input->method, "GET") ||
+            request_text_equals(input->method, "HEAD"));
 }
 
 static struct response response_of(const struct console_file *file)
@@ -95,9 +77,10 @@ static struct response page_response(const struct console *console, struct http_
 
 static struct response file_response(const struct console *console, struct request_text path)
 {
-    if (skip(&path, ROOT) && skip(&path, console->version) && skip(&path, "/")) {
+    if (request_text_skip(&path, ROOT) && request_text_skip(&path, console->version) &&
+        request_text_skip(&path, "/")) {
         for (size_t i = 0; i < console_file_count; i++) {
-            if (is_text(path, console_files[i].name)) {
+            if (request_text_equals(path, console_files[i].name)) {
                 return response_of(&console_files[i]);
             }
         }
@@ -108,15 +91,12 @@ static struct response file_response(const struct console *console, struct reque
 void console_on_request(const struct console *console, struct http_exchange *exchange,
                         const struct request_input *input)
 {
-    struct request_text path = input->target;
-    const char *query = memchr(path.data, '?', path.len_bytes);
-    struct response response;
-
+    struct request_text target = input->target;
     /* Ignore the query string, because mail and chat programs add parameters to links. */
-    if (query != NULL) {
-        path.len_bytes = (size_t)(query - path.data);
-    }
-    response =
-        is_text(path, ROOT) ? page_response(console, exchange) : file_response(console, path);
+    const struct request_text path = request_text_split(&target, '?');
+    const struct response response = request_text_equals(path, ROOT)
+                                         ? page_response(console, exchange)
+                                         : file_response(console, path);
+
     http_respond(exchange, &response);
 }

@@ -5,6 +5,11 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "apid/http/request.h"
+#include "common/decimal.h"
+
+#define LENGTH_DIGITS_MAX 18 /* Keeps Content-Length below 2^63. */
+
 /* Headers that may appear at most once in a request. */
 #define METHOD    1u
 #define SCHEME    2u
@@ -55,41 +60,24 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
     return 0;
 }
 
-static bool is_text(const uint8_t *value, size_t value_bytes, const char *text)
-{
-    return value_bytes == strlen(text) && memcmp(value, text, value_bytes) == 0;
-}
-
-/* Parses Content-Length. Accepts at most 18 digits, so the value cannot overflow. */
-static bool read_length(struct h2_header_check *check, const uint8_t *value, size_t value_bytes)
-{
-    uint64_t length_bytes = 0;
-
-    for (size_t i = 0; i < value_bytes; i++) {
-        if (value[i] < '0' || value[i] > '9') {
-            return false;
-        }
-        length_bytes = 10 * length_bytes + (uint64_t)(value[i] - '0');
-    }
-    check->length_bytes = length_bytes;
-    check->has_length = value_bytes > 0 && value_bytes <= 18;
-    return check->has_length;
-}
-
 static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value,
                        size_t value_bytes)
 {
+    const struct request_text text = {.data = (const char *)value, .len_bytes = value_bytes};
+
     switch (flag) {
     case METHOD:
-        check->flags |= is_text(value, value_bytes, "CONNECT") ? CONNECT : 0;
-        check->flags |= is_text(value, value_bytes, "OPTIONS") ? OPTIONS : 0;
+        check->flags |= request_text_equals(text, "CONNECT") ? CONNECT : 0;
+        check->flags |= request_text_equals(text, "OPTIONS") ? OPTIONS : 0;
         return nghttp2_check_method(value, value_bytes) != 0;
     case PATH:
-        check->flags |= is_text(value, value_bytes, "*") ? ASTERISK : 0;
+        check->flags |= request_text_equals(text, "*") ? ASTERISK : 0;
         return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
                (value[0] == '/' || (check->flags & ASTERISK) != 0);
     case LENGTH:
-        return read_length(check, value, value_bytes);
+        check->has_length = value_bytes <= LENGTH_DIGITS_MAX &&
+                            ms_decimal_parse(text.data, text.len_bytes, &check->length_bytes);
+        return check->has_length;
     case TE:
         return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;
     case FORBIDDEN:

@@ -23,6 +23,17 @@ static inline bool request_text_starts_with(struct request_text text, const char
     return text.len_bytes >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
 }
 
+/* If *text starts with `prefix`, which must not be empty, removes the prefix and returns true. */
+static inline bool request_text_skip(struct request_text *text, const char *prefix)
+{
+    if (!request_text_starts_with(*text, prefix)) {
+        return false;
+    }
+    text->data += strlen(prefix);
+    text->len_bytes -= strlen(prefix);
+    return true;
+}
+
 /* Returns true if `text` equals `word`, which must not be empty. */
 static inline bool request_text_equals(struct request_text text, const char *word)
 {

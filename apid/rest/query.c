@@ -37,11 +37,6 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
     return MS_OK;
 }
 
-static bool equals_text(const struct request_text *text, const char *word)
-{
-    return text->len_bytes == strlen(word) && memcmp(text->data, word, text->len_bytes) == 0;
-}
-
 /*
  * Sets *out to true if `value` equals `yes`, and to false if it equals `no`. Returns false for any
  * other value.
@@ -49,8 +44,8 @@ static bool equals_text(const struct request_text *text, const char *word)
 static bool parse_choice(const struct request_text *value, const char *yes, const char *no,
                          bool *out)
 {
-    *out = equals_text(value, yes);
-    return *out || equals_text(value, no);
+    *out = request_text_equals(*value, yes);
+    return *out || request_text_equals(*value, no);
 }
 
 static bool parse_number(const struct request_text *value, uint64_t *out)
@@ -60,9 +55,9 @@ static bool parse_number(const struct request_text *value, uint64_t *out)
 
 static bool parse_alarm(const struct request_text *value, uint32_t *out)
 {
-    const uint32_t alarm = equals_text(value, "NOSPACE")   ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
-                           : equals_text(value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
-                                                           : 0;
+    const uint32_t alarm = request_text_equals(*value, "NOSPACE") ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
+                           : request_text_equals(*value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
+                                                                    : 0;
 
     *out |= alarm;
     return alarm != 0;
@@ -122,7 +117,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
 
     *error = API_ERROR_BAD_PARAMETER;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (!equals_text(name, rows[i].name)) {
+        if (!request_text_equals(*name, rows[i].name)) {
             continue;
         }
         if ((out->given & rows[i].parameter & ~(unsigned)QUERY_EXCLUDE) != 0) {
@@ -140,15 +135,9 @@ static int set_parameter(const struct request_text *name, const struct request_t
 static int parse_part(struct request_text part, char **scratch, struct query *out,
                       enum api_error *error)
 {
-    const char *equals = memchr(part.data, '=', part.len_bytes);
-    struct request_text name = part;
-    struct request_text value = {.data = part.data + part.len_bytes};
+    struct request_text name = request_text_split(&part, '=');
+    struct request_text value = part;
 
-    if (equals != NULL) {
-        name.len_bytes = (size_t)(equals - part.data);
-        value = (struct request_text){.data = equals + 1,
-                                      .len_bytes = part.len_bytes - name.len_bytes - 1};
-    }
     if (query_unescape(name, true, scratch, &name) != MS_OK ||
         query_unescape(value, true, scratch, &value) != MS_OK) {
         *error = API_ERROR_BAD_PERCENT;
@@ -160,17 +149,11 @@ static int parse_part(struct request_text part, char **scratch, struct query *ou
 int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error)
 {
     while (text.len_bytes > 0) {
-        const char *amp = memchr(text.data, '&', text.len_bytes);
-        struct request_text part = {.data = text.data,
-                                    .len_bytes =
-                                        amp != NULL ? (size_t)(amp - text.data) : text.len_bytes};
-        size_t used_bytes = part.len_bytes + (amp != NULL);
+        const struct request_text part = request_text_split(&text, '&');
 
         if (part.len_bytes > 0 && parse_part(part, scratch, out, error) != MS_OK) {
             return MS_EINVAL;
         }
-        text.data += used_bytes;
-        text.len_bytes -= used_bytes;
     }
     return MS_OK;
 }

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "apid/rest/request.h"
 #include "apid/v3/codec/json.h"
 #include "apid/v3/codec/proto.h"
 #include "apid/v3/rpc/requests.h"
@@ -72,27 +73,14 @@ int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)
                : 0;
 }
 
-static bool starts_with(const struct request_text *text, const char *start)
-{
-    size_t len_bytes = strlen(start);
-
-    return text->len_bytes >= len_bytes && memcmp(text->data, start, len_bytes) == 0;
-}
-
-static bool is_text(const struct request_text *text, const char *wanted)
-{
-    return text->len_bytes == strlen(wanted) && starts_with(text, wanted);
-}
-
 static bool is_grpc(const struct request_input *input)
 {
-    return starts_with(&input->content_type, "application/grpc");
+    return request_text_starts_with(input->content_type, "application/grpc");
 }
 
 bool v3_matches_request(const struct request_input *input)
 {
-    return is_grpc(input) || starts_with(&input->target, "/v3/") ||
-           starts_with(&input->target, "/v3beta/") || starts_with(&input->target, "/v3alpha/");
+    return is_grpc(input) || request_is_v3_path(input->target);
 }
 
 bool v3_wants_stream(const struct request_input *input)
@@ -146,19 +134,19 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
 static void on_json(struct v3 *v3, struct http_exchange *exchange,
                     const struct request_input *input)
 {
-    const struct request_text *target = &input->target;
-    const char *query = memchr(target->data, '?', target->len_bytes);
-    const size_t path_bytes = query != NULL ? (size_t)(query - target->data) : target->len_bytes;
-    const struct reply reply = {
-        .exchange = exchange, .call = v3_call_by_json(target->data, path_bytes), .codec = &v3_json};
+    struct request_text target = input->target;
+    const struct request_text path = request_text_split(&target, '?');
+    const struct reply reply = {.exchange = exchange,
+                                .call = v3_call_by_json(path.data, path.len_bytes),
+                                .codec = &v3_json};
 
     if (input->framing != FRAMING_VALID) {
         respond_plain_text(exchange, 400, "Bad Request\n");
     } else if (reply.call == NULL) {
         respond_plain_text(exchange, 404, "Not Found\n");
-    } else if (is_text(&input->method, "OPTIONS")) {
+    } else if (request_text_equals(input->method, "OPTIONS")) {
         respond_plain_text(exchange, 200, "");
-    } else if (!is_text(&input->method, "POST")) {
+    } else if (!request_text_equals(input->method, "POST")) {
         respond_plain_text(exchange, 405, "Method Not Allowed\n");
     } else if (input->is_too_large) {
         respond_plain_text(exchange, 413, "Request Entity Too Large\n");

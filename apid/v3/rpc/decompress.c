@@ -1,7 +1,6 @@
 #include "apid/v3/rpc/decompress.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "apid/v3/codec/gzip.h"
 
@@ -12,11 +11,6 @@
 #define ITERATION_BYTES_MAX ((size_t)8 << 20)
 /* Limit on the total decompressed size of all requests in progress. */
 #define HELD_BYTES_MAX ((size_t)256 << 20)
-
-static bool is_text(struct request_text text, const char *wanted)
-{
-    return text.len_bytes == strlen(wanted) && memcmp(text.data, wanted, text.len_bytes) == 0;
-}
 
 bool decompress_may_begin(struct rpc *rpc)
 {
@@ -39,10 +33,10 @@ enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_sp
     uint8_t *data;
     int rc;
 
-    if (encoding.data == NULL || is_text(encoding, "identity")) {
+    if (encoding.data == NULL || request_text_equals(encoding, "identity")) {
         return V3_ERROR_NOT_COMPRESSED;
     }
-    if (!is_text(encoding, "gzip")) {
+    if (!request_text_equals(encoding, "gzip")) {
         rpc->reply.send_accept_encoding = true;
         return V3_ERROR_COMPRESSED;
     }

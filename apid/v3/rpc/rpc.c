@@ -132,6 +132,17 @@ void rpc_reject(struct rpc *rpc, enum v3_error error)
     rpc_end(rpc, v3_error_code(error), v3_error_text(error));
 }
 
+void *rpc_alloc_state(struct rpc *rpc, size_t size_bytes)
+{
+    void *state = v3_arena_alloc(&rpc->arena, size_bytes);
+
+    rpc->state = state;
+    if (state == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    }
+    return state;
+}
+
 /* ---- the store --------------------------------------------------------------------------- */
 
 static void on_store(void *ctx, const struct store_result *result)
@@ -192,9 +203,11 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
     propose(rpc, command, NULL, next);
 }
 
-static void read(struct rpc *rpc, const struct store_read_request *reading)
+/* Starts the read that `request` describes. Its `call` field is ignored. */
+static void read(struct rpc *rpc, const struct store_read_request *request, rpc_next *next)
 {
-    rpc->read_request = *reading;
+    rpc->read_request = *request;
+    rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
     store_read(rpc->v3->store, &rpc->read_request);
 }
 
@@ -205,12 +218,10 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     if (code != MS_RESULT_OK) {
         rpc_reject(rpc, v3_error_of_result(code));
     } else if (ms_op_is_read(&rpc->op)) {
-        read(rpc, &(struct store_read_request){
-                      .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
-                      .op = &rpc->op,
-                      .serializable = serializable,
-                      .wants_revision = true,
-                  });
+        read(rpc,
+             &(struct store_read_request){
+                 .op = &rpc->op, .serializable = serializable, .wants_revision = true},
+             next);
     } else {
         propose(rpc, &(struct ms_command){.kind = MS_COMMAND_OP}, &rpc->op, next);
     }
@@ -227,18 +238,14 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
 
 void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){
-                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
-                  .op = &rpc->op,
-                  .serializable = true,
-                  .visitor = visitor});
+    read(rpc,
+         &(struct store_read_request){.op = &rpc->op, .serializable = true, .visitor = visitor},
+         next);
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
-    read(rpc, &(struct store_read_request){
-                  .call = begin_store_call(rpc, &rpc->read_request.call, on_store, next),
-                  .leases = &rpc->lease_read});
+    read(rpc, &(struct store_read_request){.leases = &rpc->lease_read}, next);
 }
 
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
@@ -273,7 +280,7 @@ bool rpc_has_require_leader_header(struct http_exchange *exchange)
         /* etcd's JSON gateway uses this header name. */
         value = http_header(exchange, "grpc-metadata-hasleader");
     }
-    return value.len_bytes == strlen("true") && memcmp(value.data, "true", value.len_bytes) == 0;
+    return request_text_equals(value, "true");
 }
 
 bool rpc_requires_leader(const struct rpc *rpc)

@@ -82,6 +82,12 @@ struct rpc {
     };
 };
 
+/*
+ * Allocates zeroed memory that lives as long as the current request, and stores it in rpc->state.
+ * On failure, ends the call with an error and returns NULL.
+ */
+void *rpc_alloc_state(struct rpc *rpc, size_t size_bytes);
+
 /* ---- store operations (each calls `next` on success, or ends the call with an error) ---- */
 
 /* Proposes a simple command, which is any kind other than MS_COMMAND_OP. */

@@ -86,23 +86,18 @@ static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 
 /*
  * Responds with a header and the member list. All Cluster responses except MemberAdd have this
- * layout.
+ * layout. `result` is not used.
  */
-static void respond_with_members(struct rpc *rpc)
+static void respond_with_members(struct rpc *rpc, const struct store_result *result)
 {
     struct v3_member_list_response response = {.header = rpc_header(rpc, 0)};
 
+    (void)result;
     if (read_members(rpc, &response.members.items, &response.members.count)) {
         rpc_respond(rpc, &response);
     } else {
         rpc_reject(rpc, V3_ERROR_BUSY);
     }
-}
-
-static void on_read_barrier(struct rpc *rpc, const struct store_result *result)
-{
-    (void)result;
-    respond_with_members(rpc);
 }
 
 /*
@@ -116,9 +111,9 @@ void v3_cluster_list(struct rpc *rpc)
     size_t count;
 
     if (request->linearizable || !read_members(rpc, &members, &count) || count == 0) {
-        rpc_read_barrier(rpc, on_read_barrier);
+        rpc_read_barrier(rpc, respond_with_members);
     } else {
-        respond_with_members(rpc);
+        respond_with_members(rpc, NULL);
     }
 }
 
@@ -160,7 +155,7 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
     if (error != V3_ERROR_NONE) {
         rpc_reject(rpc, error);
     } else {
-        respond_with_members(rpc);
+        respond_with_members(rpc, NULL);
     }
 }
 

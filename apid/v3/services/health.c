@@ -41,9 +41,7 @@ static void send_status_change(struct rpc *rpc)
 void v3_health_watch(struct rpc *rpc)
 {
     /* The last status sent, initially 0 (UNKNOWN). */
-    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(int32_t));
-    if (rpc->state == NULL) {
-        rpc_reject(rpc, V3_ERROR_BUSY);
+    if (rpc_alloc_state(rpc, sizeof(int32_t)) == NULL) {
         return;
     }
     rpc->on_leader = send_status_change;

@@ -119,9 +119,7 @@ void v3_lease_time_to_live(struct rpc *rpc)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
 
-    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
-    if (rpc->state == NULL) {
-        rpc_reject(rpc, V3_ERROR_BUSY);
+    if (rpc_alloc_state(rpc, sizeof(struct v3_list)) == NULL) {
         return;
     }
     rpc->lease_read =
@@ -185,9 +183,7 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
 
 void v3_lease_leases(struct rpc *rpc)
 {
-    rpc->state = v3_arena_alloc(&rpc->arena, sizeof(struct v3_list));
-    if (rpc->state == NULL) {
-        rpc_reject(rpc, V3_ERROR_BUSY);
+    if (rpc_alloc_state(rpc, sizeof(struct v3_list)) == NULL) {
         return;
     }
     rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_LIST};

@@ -257,15 +257,13 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
 void v3_maintenance_hash(struct rpc *rpc)
 {
     const struct v3_hash_kv_request *request = rpc->request;
-    struct hashing *hashing = v3_arena_alloc(&rpc->arena, sizeof(*hashing));
+    struct hashing *hashing = rpc_alloc_state(rpc, sizeof(*hashing));
 
     if (hashing == NULL) {
-        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     hashing->sum = 1; /* Start from a nonzero value, because clients interpret 0 as "no hash". */
     hashing->next_bytes = 1; /* Start at the smallest possible key, a single zero byte. */
-    rpc->state = hashing;
     rpc->op = (struct ms_op){.kind = MS_OP_RANGE};
     if (rpc->reply.call->id == V3_CALL_HASH_KV && request->revision > 0) {
         rpc->op.get.revision = (uint64_t)request->revision;

@@ -68,13 +68,11 @@ static void send_next(struct rpc *rpc)
 
 void v3_maintenance_snapshot(struct rpc *rpc)
 {
-    struct download *download = v3_arena_alloc(&rpc->arena, sizeof(*download));
+    struct download *download = rpc_alloc_state(rpc, sizeof(*download));
 
     if (download == NULL) {
-        rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
-    rpc->state = download;
     rpc->on_request_end = end_download;
     download->digest = EVP_MD_CTX_new();
     if (download->digest == NULL || EVP_DigestInit_ex(download->digest, EVP_sha256(), NULL) != 1) {

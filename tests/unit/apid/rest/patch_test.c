@@ -83,6 +83,8 @@ Test(patch, invalid_patches_are_rejected)
         {"/p/", "{\"\":\"1\"}", API_ERROR_PATCH_NAME},
         {"/", "{\"health\":\"1\"}", API_ERROR_PATCH_NAME},
         {"/", "{\"v3/x\":null}", API_ERROR_PATCH_NAME},
+        {"/", "{\"v3beta/x\":\"1\"}", API_ERROR_PATCH_NAME},
+        {"/", "{\"v3alpha/x\":\"1\"}", API_ERROR_PATCH_NAME},
         {"/p", "{\"a\":\"1\"}", API_ERROR_PATCH_SLASH},
     };
 

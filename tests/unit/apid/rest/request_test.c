@@ -359,6 +359,9 @@ Test(request, reserved_names_are_not_keys)
     expect_error("POST", "/v3/kv/put", API_ERROR_RESERVED);
     expect_error("PUT", "/ui/index.html", API_ERROR_RESERVED);
     expect_error("PUT", "/%763/x", API_ERROR_RESERVED);
+    expect_error("PUT", "/%763beta/x", API_ERROR_RESERVED);
+    expect_error("PUT", "http://host/v3alpha/x", API_ERROR_RESERVED);
+    cr_assert_eq(simple("PUT", "/v3beta")->rc, MS_OK);
     cr_assert_eq(simple("PUT", "/v3x")->rc, MS_OK);
     cr_assert_eq(simple("GET", "/a/v3/")->rc, MS_OK);
 }
