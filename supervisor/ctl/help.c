@@ -1,15 +1,20 @@
 /*
- * Prints --help, and provides the helpers that the man page generator shares with it.
+ * Prints the --help texts of both programs, and provides the helpers that the man page generator
+ * shares with them.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "common/config/options.h"
 #include "common/exit_codes.h"
 #include "supervisor/ctl/cli/exits.h"
+#include "supervisor/ctl/ctl.h"
 #include "supervisor/ctl/manual.h"
 
-#define LEFT_WIDTH 34
+#define LINE_WIDTH       80
+#define LEFT_WIDTH       34 /* columns before a description in metastorectl's help */
+#define NODE_HELP_INDENT 7  /* columns before a description in metastore's help */
 
 int ctl_manual_end(void)
 {
@@ -42,25 +47,61 @@ const struct option_row *ctl_manual_option(uint64_t options, enum option_id id)
                                                                             : NULL;
 }
 
+/* The state of a description that is being wrapped at LINE_WIDTH. */
+struct paragraph {
+    int indent; /* left margin; each word is printed with one more space before it */
+    int column; /* columns already printed on the current line */
+};
+
+/* Moves to the position of the next word, starting a new line if len columns do not fit. */
+static void start_word(struct paragraph *paragraph, size_t len)
+{
+    if (paragraph->column > paragraph->indent && paragraph->column + 1 + (int)len > LINE_WIDTH) {
+        (void)putchar('\n');
+        paragraph->column = 0;
+    }
+    do {
+        (void)putchar(' ');
+    } while (++paragraph->column <= paragraph->indent);
+    paragraph->column += (int)len;
+}
+
+static void print_words(struct paragraph *paragraph, const char *text)
+{
+    while (*text != '\0') {
+        const size_t len = strcspn(text, " ");
+
+        start_word(paragraph, len);
+        (void)fwrite(text, 1, len, stdout);
+        text += len + strspn(text + len, " ");
+    }
+}
+
+/* Prints value between before and after, without a line break. Omits a NULL or empty value. */
+static void print_remark(struct paragraph *paragraph, const char *before, const char *value,
+                         const char *after)
+{
+    if (value != NULL && value[0] != '\0') {
+        start_word(paragraph, strlen(before) + strlen(value) + strlen(after));
+        (void)printf("%s%s%s", before, value, after);
+    }
+}
+
 static void print_options(uint64_t options)
 {
     (void)puts("\nOptions:");
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = ctl_manual_option(options, id);
-        int width;
+        struct paragraph paragraph = {.indent = LEFT_WIDTH};
 
         if (row == NULL) {
             continue;
         }
-        width = row->letter != 0 ? printf("  -%c, ", row->letter) : printf("      ");
-        width += printf("%s %s", row->flag, row->metavar);
-        (void)printf("%*s %s", LEFT_WIDTH - width, "", row->help);
-        if (row->default_value != NULL) {
-            (void)printf(" (default %s)", row->default_value);
-        }
-        if (row->variable != NULL) {
-            (void)printf(" [%s]", row->variable);
-        }
+        paragraph.column = row->letter != 0 ? printf("  -%c, ", row->letter) : printf("      ");
+        paragraph.column += printf("%s %s", row->flag, row->metavar);
+        print_words(&paragraph, row->help);
+        print_remark(&paragraph, "(default ", row->default_value, ")");
+        print_remark(&paragraph, "[", row->variable, "]");
         (void)putchar('\n');
     }
 }
@@ -71,11 +112,14 @@ static void print_overview(void)
     for (const struct ctl_command *command = ctl_commands; command->syntax.name != NULL;
          command++) {
         const char *heading = ctl_manual_heading(command);
+        struct paragraph paragraph = {.indent = LEFT_WIDTH};
 
         if (heading != NULL) {
             (void)printf("\n%s:\n", heading);
         }
-        (void)printf("  %-*s %s\n", LEFT_WIDTH - 2, command->syntax.usage, command->summary);
+        paragraph.column = printf("  %s", command->syntax.usage);
+        print_words(&paragraph, command->summary);
+        (void)putchar('\n');
     }
     print_options(OPTIONS_GENERAL);
     (void)puts("\nExit status (3 and above apply only to data commands):");
@@ -107,5 +151,28 @@ int ctl_help(const struct ctl_command *command)
     } else {
         print_command(command);
     }
+    return ctl_manual_end();
+}
+
+int ctl_node_help(void)
+{
+    const struct ms_option *option;
+
+    (void)puts("usage: metastore [OPTIONS]\n\n" MS_OPTION_INTRODUCTION "\nOptions:");
+    for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
+        struct paragraph paragraph = {.indent = NODE_HELP_INDENT};
+
+        if ((option->traits & MS_OPTION_HIDDEN) != 0) {
+            continue;
+        }
+        (void)printf("  --%s%s%s\n", option->name, option->metavar[0] != '\0' ? " " : "",
+                     option->metavar);
+        print_words(&paragraph, option->help);
+        print_remark(&paragraph, "(default ", option->default_value, ")");
+        (void)putchar('\n');
+    }
+    (void)puts("  --help\n        Show this help and exit\n"
+               "  --version\n        Show the version and exit\n\n"
+               "Use metastorectl to read and write keys and to administer a running node.");
     return ctl_manual_end();
 }

@@ -122,7 +122,7 @@ int ctl_node_manual(const struct arguments *arguments)
             print("(default ", option->default_value, ")\n");
         }
         if ((option->traits & (MS_OPTION_RELOADS | MS_OPTION_TLS)) != 0) {
-            (void)puts("[reloads]");
+            (void)puts("[reloadable]");
         }
     }
     (void)puts(".SH SIGNALS\nSIGTERM and SIGINT stop the node. SIGHUP reloads the options "
@@ -132,6 +132,7 @@ int ctl_node_manual(const struct arguments *arguments)
                "reached\n.SH FILES\n.TP\n.I /etc/metastore/metastore.ini\nconfiguration file "
                "of the service\n.TP\n.I /var/lib/metastore\ndata directory of the service\n"
                ".TP\n.I /run/metastore/admin.sock\nadmin socket of the service\n.SH SEE ALSO\n"
-               ".BR metastorectl (1)");
+               ".BR metastorectl (1)\n.PP\nThe operator's guide starts at deploy/README.md in the "
+               "documentation directory, which is usually /usr/share/doc/metastore.");
     return ctl_manual_end();
 }

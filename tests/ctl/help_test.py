@@ -34,6 +34,18 @@ class Help(Case):
         self.assertCountEqual(self.complete("metastore", "--"), flags)
         self.assertCountEqual(re.findall(r"\\fB(--[a-z-]+)", self.manual("metastore")) + ["--help", "--version"], flags)
 
+    def test_server_help_shows_public_options_with_their_defaults(self):
+        text = self.execute(NODE, "--help")
+        self.assertIn("--snapshot-catch-up-entries N", text)
+        self.assertIn("(default http://127.0.0.1:9021)", text)
+        self.assertNotIn("restart-intensity", text)
+
+    def test_help_fits_in_80_columns(self):
+        overview = self.ctl("--help")
+        commands = [self.ctl("help", name) for name in set(re.findall(r"^  ([a-z][a-z-]+) ", overview, re.M))]
+        for text in [self.execute(NODE, "--help"), overview, *commands]:
+            self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
+
     def test_completion_depends_on_context(self):
         self.assertEqual(self.complete("metastorectl", "-e", "get", "lease", "k"), ["keep-alive"])
         self.assertEqual(self.complete("metastorectl", "put", "k", "--if"), ["--if-revision", "--if-absent"])

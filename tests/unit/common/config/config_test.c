@@ -524,17 +524,3 @@ Test(config, reload_accepts_new_certificates_and_rejects_invalid_options)
     cr_assert_eq(ms_config_reload(2, bad, environment, &config, ignored, &err), MS_EUSAGE);
     cr_assert_str_eq(config.tls_cert, "c");
 }
-
-Test(config, help_names_every_public_option_with_its_default)
-{
-    char text[8192];
-    int len_bytes = ms_config_help(text, sizeof(text));
-
-    cr_assert_gt(len_bytes, 0);
-    cr_assert_lt(len_bytes, (int)sizeof(text));
-    cr_assert_not_null(strstr(text, "--snapshot-catch-up-entries N"));
-    cr_assert_not_null(strstr(text, "(default http://127.0.0.1:9021)"));
-    cr_assert_null(strstr(text, "restart-intensity"));
-    cr_assert_eq(ms_config_help(text, 10), len_bytes);
-    cr_assert_eq(strlen(text), 9);
-}
