@@ -16,6 +16,7 @@ import argparse
 import json
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 
@@ -46,6 +47,11 @@ def run_single(results, selected, directory, args):
     finally:
         for server in filter(None, servers):
             server.clean()
+
+
+def etcd_version():
+    """Returns the version of the etcd on the PATH, or None if there is none."""
+    return subprocess.check_output(["etcd", "--version"], text=True).split()[2] if shutil.which("etcd") else None
 
 
 def main():
@@ -87,7 +93,7 @@ def main():
     rows = rows_of(results, GOALS)
     print_table(rows)
     with open(os.path.join(args.build, "bench.json"), "w", encoding="utf-8") as f:
-        json.dump({"machine": machine(), "command": sys.argv, "rounds": args.rounds,
+        json.dump({"machine": machine(), "etcd_version": etcd_version(), "command": sys.argv, "rounds": args.rounds,
                    "seconds": args.seconds, "rows": rows, "samples": results.samples}, f, indent=1)
     write_chart(rows, os.path.join(args.build, "bench.svg"), subtitle)
 
