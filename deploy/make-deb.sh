@@ -17,7 +17,7 @@ export SOURCE_DATE_EPOCH
 strip --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
 install -D -m 644 "$debian/user.conf" "$root/lib/systemd/system/metastore.service.d/10-user.conf"
 install -m 644 "$debian/copyright" "$doc/copyright"
-rm "$doc/LICENSE"
+ln -sf ../../common-licenses/Apache-2.0 "$doc/LICENSE" # README.md links to it
 cat >"$doc/changelog" <<END
 metastore ($version) unstable; urgency=medium
 

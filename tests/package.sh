@@ -22,6 +22,7 @@ test_lifecycle() {
     metastorectl put /kept yes
     metastorectl status
     ls /usr/share/man/man1/metastore{,ctl}.1.gz /usr/share/bash-completion/completions/metastore{,ctl}
+    ls -L /usr/share/doc/metastore/{LICENSE,NOTICE,CHANGELOG.md} "$(sed -n 's|^Documentation=.*file://||p' /lib/systemd/system/metastore.service)"
 
     before=$(main_pid)
     echo "port = 9555" >>/etc/metastore/metastore.ini
@@ -92,11 +93,20 @@ contain() {
     [ -e "$2/upper/passed" ] || fail "$(cat "$2/upper/output")"
 }
 
+# Checks that the links between the packaged documents resolve.
+check_documents() (
+    unpacked=$(mktemp -d)
+    trap 'rm -rf "$unpacked"' EXIT
+    dpkg-deb --extract "$1" "$unpacked"
+    "$(dirname "$0")/docs/docs.py" links "$unpacked/usr/share/doc/metastore"
+)
+
 case $1 in
 --live) test_lifecycle ;;
 --boot | --contain) "${1#--}" "${@:2}" ;;
 *)
     lintian --allow-root --fail-on error,warning "$1"
+    check_documents "$1"
     if ! unshare --mount true 2>/dev/null || [ ! -x /lib/systemd/systemd ] || [ ! -w "$(findmnt -n -f -t cgroup2 -o TARGET)" ]; then
         echo "package: lintian passed"
         echo "SKIP: installing the package needs root, systemd and cgroup2"

@@ -240,6 +240,7 @@ def plan(quick):
         job.skip_if(tsan, "does not run under ThreadSanitizer")
 
     tooling = [
+        Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
         Step("setup", "tests/setup.sh", BUILD),
         Step("check", *MAKE, "check", exclusive=True),
         Step("mutations", *MAKE, "mutations", exclusive=True),

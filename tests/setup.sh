@@ -13,10 +13,11 @@ fail() {
     exit 1
 }
 
-install() { ${MAKE:-make} --silent --no-print-directory BUILD="$build" DESTDIR="$dir/root" install; }
+install() { ${MAKE:-make} --silent --no-print-directory BUILD="$build" DESTDIR="$dir/root" PREFIX=/usr install; }
 ini=$dir/root/etc/metastore/metastore.ini
 install
 cmp deploy/metastore.ini "$ini" || fail "the first installation did not install the sample configuration"
+tests/docs/docs.py links "$dir/root/usr/share/doc/metastore"
 echo "id = 3" >"$ini"
 install
 [ "$(cat "$ini")" = "id = 3" ] || fail "the second installation overwrote $ini"

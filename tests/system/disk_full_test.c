@@ -31,7 +31,7 @@ enum {
     TRIES_WITHOUT_SPACE = 7, /* More restarts than --restart-intensity allows for crashes. */
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     LARGE_DISK_BYTES = 1024 * 1024 * 1024,
-    /* Disk usage bound for a nearly empty store, from deploy/README.md. */
+    /* Disk usage bound for a nearly empty store, from deploy/docs/storage.md. */
     BOUND_BYTES = 250 * 1000 * 1000,
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,

@@ -1,0 +1,61 @@
+/*
+ * Prints the server's option table or its metrics, as input for tests/docs/docs.py.
+ *
+ * "tables options" prints one line of tab-separated fields per option. "tables metrics" prints a
+ * sample of /metrics that contains every metric.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/config/options.h"
+#include "common/ipc/metrics.h"
+
+static int print_options(void)
+{
+    const struct ms_option *option;
+
+    for (size_t i = 0; (option = ms_option_at(i)) != NULL; i++) {
+        (void)printf("%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "\t%d\t%d\t%s\n", option->name,
+                     option->metavar, option->default_value, option->min, option->max,
+                     (option->traits & (MS_OPTION_RELOADS | MS_OPTION_TLS)) != 0,
+                     (option->traits & MS_OPTION_HIDDEN) != 0, option->help);
+    }
+    return 0;
+}
+
+static int print_metrics(void)
+{
+    static char text[1 << 18];
+    struct ms_metrics_page *page;
+    struct ms_err err = {0};
+    size_t len_bytes;
+    int fd;
+
+    if (ms_metrics_page_create(&fd, &err) != MS_OK ||
+        ms_metrics_page_map(fd, &page, &err) != MS_OK) {
+        (void)fprintf(stderr, "tables: %s\n", err.text);
+        return 1;
+    }
+    /* The per-member and per-request series appear only after they have been recorded. */
+    ms_metrics_set_members(ms_metrics_slot(page, MS_ROLE_RAFTD, 0),
+                           &(struct ms_member_metrics){.id = 1}, 1);
+    for (enum ms_route route = 0; route < MS_ROUTE_COUNT; route++) {
+        ms_metrics_count_request(ms_metrics_slot(page, MS_ROLE_APID, 0), route, 200);
+    }
+    len_bytes = ms_metrics_render(page, text, sizeof(text));
+    ms_metrics_page_unmap(page);
+    return len_bytes >= sizeof(text) || fputs(text, stdout) == EOF;
+}
+
+int main(int argc, char *argv[])
+{
+    if (argc == 2 && strcmp(argv[1], "options") == 0) {
+        return print_options();
+    }
+    if (argc == 2 && strcmp(argv[1], "metrics") == 0) {
+        return print_metrics();
+    }
+    (void)fputs("usage: tables options|metrics\n", stderr);
+    return 2;
+}
