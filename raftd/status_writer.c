@@ -77,18 +77,16 @@ static void update_leader_since(struct ms_metrics *metrics, const struct raft_ba
     }
 }
 
-static void update_metrics(struct status_writer *status_writer,
-                           const struct raft_basic_status *basic)
+static void update_metrics(struct ms_metrics *metrics, const struct raft_basic_status *basic,
+                           const struct ms_raft_status *status)
 {
-    if (status_writer->metrics == NULL) {
-        return;
-    }
-    update_leader_since(status_writer->metrics, basic);
-    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_TERM, basic->term);
-    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
-    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_IS_LEADER,
-                   basic->state == RAFT_STATE_LEADER ? 1 : 0);
-    ms_metrics_set(status_writer->metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+    update_leader_since(metrics, basic);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_TERM, basic->term);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEADER, basic->state == RAFT_STATE_LEADER ? 1 : 0);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+    ms_metrics_set(metrics, MS_METRIC_LOG_STALLED, status->log_stalled);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
 }
 
 /* Assigns value to field, and sets changed to true if the two differed. */
@@ -141,29 +139,5 @@ void status_writer_update(struct status_writer *status_writer,
     ms_status_page_write(status_writer->page, status, status_writer->members_changed);
     status_writer->members_changed = false;
     status_writer->written = true;
-    update_metrics(status_writer, basic);
-    status_writer_gauge(status_writer, MS_METRIC_LOG_STALLED, status->log_stalled);
-    status_writer_gauge(status_writer, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
-}
-
-void status_writer_set_progress(struct status_writer *status_writer,
-                                const struct ms_member_metrics *members, size_t count)
-{
-    if (status_writer->metrics != NULL) {
-        ms_metrics_set_members(status_writer->metrics, members, count);
-    }
-}
-
-void status_writer_count(struct status_writer *status_writer, enum ms_metric metric, uint64_t delta)
-{
-    if (status_writer->metrics != NULL) {
-        ms_metrics_add(status_writer->metrics, metric, delta);
-    }
-}
-
-void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric, uint64_t value)
-{
-    if (status_writer->metrics != NULL) {
-        ms_metrics_set(status_writer->metrics, metric, value);
-    }
+    update_metrics(status_writer->metrics, basic, status);
 }

@@ -18,7 +18,7 @@
 
 struct status_writer {
     struct ms_status_page *page;  /* Borrowed. */
-    struct ms_metrics *metrics;   /* Borrowed. May be NULL. */
+    struct ms_metrics *metrics;   /* Borrowed. */
     struct ms_raft_status status; /* The status that was last written. */
     bool written;
     bool members_changed;
@@ -38,7 +38,7 @@ struct status_writer_inputs {
     struct ms_instant lease_end; /* Expiry time of the leader lease, or 0 if there is none. */
 };
 
-/* Initializes the writer. page and metrics are borrowed, and metrics may be NULL. */
+/* Initializes the writer. page and metrics are borrowed. */
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                         struct ms_metrics *metrics);
 
@@ -57,17 +57,5 @@ void status_writer_set_fallback_client_urls(struct status_writer *status_writer,
 void status_writer_update(struct status_writer *status_writer,
                           const struct raft_basic_status *basic,
                           const struct status_writer_inputs *inputs);
-
-/* Publishes the replication progress of each member. count is 0 unless this node is the leader. */
-void status_writer_set_progress(struct status_writer *status_writer,
-                                const struct ms_member_metrics *members, size_t count);
-
-/* Adds delta to one of raftd's counters. */
-void status_writer_count(struct status_writer *status_writer, enum ms_metric metric,
-                         uint64_t delta);
-
-/* Sets one of raftd's gauges. */
-void status_writer_gauge(struct status_writer *status_writer, enum ms_metric metric,
-                         uint64_t value);
 
 #endif

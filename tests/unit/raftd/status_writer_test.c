@@ -7,6 +7,18 @@
 #include <string.h>
 #include <unistd.h>
 
+/* Returns raftd's slot in a new metrics page, which stays mapped until the test exits. */
+static struct ms_metrics *map_metrics(void)
+{
+    struct ms_metrics_page *metrics_page = NULL;
+    int fd = -1;
+
+    cr_assert_eq(ms_metrics_page_create(&fd, NULL), MS_OK);
+    cr_assert_eq(ms_metrics_page_map(fd, &metrics_page, NULL), MS_OK);
+    (void)close(fd);
+    return ms_metrics_slot(metrics_page, MS_ROLE_RAFTD, 0);
+}
+
 struct fixture {
     struct ms_status_page *page;
     struct status_writer status_writer;
@@ -22,7 +34,7 @@ static void init(struct fixture *f)
     cr_assert_eq(ms_status_page_create(&fd, NULL), MS_OK);
     cr_assert_eq(ms_status_page_map(fd, true, &f->page, NULL), MS_OK);
     close(fd);
-    status_writer_init(&f->status_writer, f->page, NULL);
+    status_writer_init(&f->status_writer, f->page, map_metrics());
     f->basic.id = 1;
     f->basic.is_voter = true;
     f->inputs.leaderless_since.ns = 5;
