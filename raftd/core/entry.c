@@ -152,6 +152,25 @@ int raft_conf_change_encode(const struct raft_conf_change *change, uint8_t *dst,
     return writer.len <= dst_bytes ? MS_OK : MS_ERANGE;
 }
 
+int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_conf_change *change,
+                              struct raft_entry *out)
+{
+    struct raft_entry entry = {.type =
+                                   change->v1 ? RAFT_ENTRY_CONF_CHANGE : RAFT_ENTRY_CONF_CHANGE_V2};
+    uint8_t *bytes = NULL;
+    int rc = raft_conf_change_encode(change, NULL, 0, &entry.len_bytes);
+
+    if (rc == MS_ERANGE) { /* The change is valid, and len_bytes is its size. */
+        rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    entry.data = bytes;
+    *out = entry;
+    return raft_conf_change_encode(change, bytes, entry.len_bytes, &out->len_bytes);
+}
+
 /* ---- reading ---- */
 
 struct reader {
@@ -223,6 +242,16 @@ static int read_field(struct reader *reader, struct field *field)
     }
 }
 
+/* Reads the next field. Returns false at the end of the input, or if *rc is or becomes an error. */
+static bool next_field(struct reader *reader, struct field *field, int *rc)
+{
+    if (*rc != MS_OK || reader->at == reader->end) {
+        return false;
+    }
+    *rc = read_field(reader, field);
+    return *rc == MS_OK;
+}
+
 static int set_type(struct raft_change *change, uint64_t number)
 {
     if (number > RAFT_ADD_LEARNER) {
@@ -240,17 +269,12 @@ static void set_context(struct raft_conf_change *change, const struct reader *by
 
 static int decode_v1(struct reader *reader, struct raft_conf_change *change)
 {
+    struct field field;
     int rc = MS_OK;
 
     change->v1 = true;
     change->count = 1;
-    while (rc == MS_OK && reader->at < reader->end) {
-        struct field field;
-
-        rc = read_field(reader, &field);
-        if (rc != MS_OK) {
-            break;
-        }
+    while (next_field(reader, &field, &rc)) {
         if (field.tag == V1_TYPE) {
             rc = set_type(&change->changes[0], field.number);
         } else if (field.tag == V1_ID) {
@@ -264,15 +288,10 @@ static int decode_v1(struct reader *reader, struct raft_conf_change *change)
 
 static int decode_single(struct reader *reader, struct raft_change *change)
 {
+    struct field field;
     int rc = MS_OK;
 
-    while (rc == MS_OK && reader->at < reader->end) {
-        struct field field;
-
-        rc = read_field(reader, &field);
-        if (rc != MS_OK) {
-            break;
-        }
+    while (next_field(reader, &field, &rc)) {
         if (field.tag == CHANGE_TYPE) {
             rc = set_type(change, field.number);
         } else if (field.tag == CHANGE_ID) {
@@ -284,15 +303,10 @@ static int decode_single(struct reader *reader, struct raft_change *change)
 
 static int decode_v2(struct reader *reader, struct raft_conf_change *change)
 {
+    struct field field;
     int rc = MS_OK;
 
-    while (rc == MS_OK && reader->at < reader->end) {
-        struct field field;
-
-        rc = read_field(reader, &field);
-        if (rc != MS_OK) {
-            break;
-        }
+    while (next_field(reader, &field, &rc)) {
         if (field.tag == V2_TRANSITION) {
             if (field.number > RAFT_TRANSITION_EXPLICIT) {
                 return MS_ECORRUPT;

@@ -329,6 +329,12 @@ struct raft_conf_change {
 int raft_conf_change_encode(const struct raft_conf_change *change, uint8_t *dst, size_t dst_bytes,
                             size_t *len_bytes);
 /*
+ * Encodes a change into a new entry whose term and index are 0. The caller owns one reference to
+ * out->owner. Returns MS_EINVAL if the change is invalid, or MS_ENOMEM.
+ */
+int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_conf_change *change,
+                              struct raft_entry *out);
+/*
  * Decodes the configuration change in an entry. out->context points into the entry's data. Returns
  * MS_EINVAL if the entry is not a configuration change, and MS_ECORRUPT if the data is malformed or
  * has more than RAFT_CHANGES_MAX changes.

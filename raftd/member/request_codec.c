@@ -53,18 +53,24 @@ size_t member_codec_encode_response(const struct member_peer_response *response,
     return RESPONSE_TEXT_AT + text_bytes;
 }
 
+/*
+ * Returns true if the message has a known format and ends in valid text that starts at text_at and
+ * fits in a string of capacity_bytes.
+ */
+static bool is_well_formed(const uint8_t *data, size_t len_bytes, size_t text_at,
+                           size_t capacity_bytes, bool allow_spaces)
+{
+    return len_bytes >= text_at && data[FORMAT_AT] == MEMBER_CODEC_FORMAT &&
+           len_bytes - text_at == ms_le_get_u16(data + LENGTH_AT) &&
+           len_bytes - text_at < capacity_bytes &&
+           member_context_is_text(data + text_at, len_bytes - text_at, allow_spaces);
+}
+
 int member_codec_decode_request(const uint8_t *data, size_t len_bytes,
                                 struct member_peer_request *out)
 {
-    size_t url_bytes;
-
-    if (len_bytes < REQUEST_URL_AT || data[FORMAT_AT] != MEMBER_CODEC_FORMAT ||
+    if (!is_well_formed(data, len_bytes, REQUEST_URL_AT, sizeof(out->goal.peer_url), false) ||
         data[NUMBER_AT] < MS_MEMBER_ADD_VOTER || data[NUMBER_AT] > MS_MEMBER_TRANSFER) {
-        return MS_EPROTO;
-    }
-    url_bytes = ms_le_get_u16(data + LENGTH_AT);
-    if (url_bytes >= sizeof(out->goal.peer_url) || len_bytes != REQUEST_URL_AT + url_bytes ||
-        !member_context_is_text(data + REQUEST_URL_AT, url_bytes, false)) {
         return MS_EPROTO;
     }
     *out = (struct member_peer_request){
@@ -75,22 +81,15 @@ int member_codec_decode_request(const uint8_t *data, size_t len_bytes,
         .goal = {.operation = (enum ms_member_operation)data[NUMBER_AT],
                  .id = ms_le_get_u64(data + REQUEST_ID_AT)},
     };
-    memcpy(out->goal.peer_url, data + REQUEST_URL_AT, url_bytes);
+    memcpy(out->goal.peer_url, data + REQUEST_URL_AT, len_bytes - REQUEST_URL_AT);
     return MS_OK;
 }
 
 int member_codec_decode_response(const uint8_t *data, size_t len_bytes,
                                  struct member_peer_response *out)
 {
-    size_t text_bytes;
-
-    if (len_bytes < RESPONSE_TEXT_AT || data[FORMAT_AT] != MEMBER_CODEC_FORMAT ||
+    if (!is_well_formed(data, len_bytes, RESPONSE_TEXT_AT, sizeof(out->text), true) ||
         data[NUMBER_AT] > MS_MEMBER_UNKNOWN) {
-        return MS_EPROTO;
-    }
-    text_bytes = ms_le_get_u16(data + LENGTH_AT);
-    if (text_bytes >= sizeof(out->text) || len_bytes != RESPONSE_TEXT_AT + text_bytes ||
-        !member_context_is_text(data + RESPONSE_TEXT_AT, text_bytes, true)) {
         return MS_EPROTO;
     }
     *out = (struct member_peer_response){
@@ -100,6 +99,6 @@ int member_codec_decode_response(const uint8_t *data, size_t len_bytes,
         .code = (enum ms_member_code)data[NUMBER_AT],
         .index = ms_le_get_u64(data + RESPONSE_INDEX_AT),
     };
-    memcpy(out->text, data + RESPONSE_TEXT_AT, text_bytes);
+    memcpy(out->text, data + RESPONSE_TEXT_AT, len_bytes - RESPONSE_TEXT_AT);
     return MS_OK;
 }

@@ -91,16 +91,11 @@ static const struct raft_basic_status *basic_of(const struct member_service *ser
     return &service->leader.status.basic;
 }
 
-static bool same_id(const struct member_request_id *a, const struct member_request_id *b)
-{
-    return a->client_id == b->client_id && a->seq == b->seq;
-}
-
 static struct request *find_request(struct member_service *service,
                                     const struct member_request_id *id)
 {
     for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
-        if (service->requests[i].used && same_id(&service->requests[i].id, id)) {
+        if (service->requests[i].used && member_request_id_equal(&service->requests[i].id, id)) {
             return &service->requests[i];
         }
     }

@@ -155,22 +155,6 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
 
 /* ---- handshake result ---- */
 
-static bool reason_is_known(uint32_t reason)
-{
-    switch ((enum peers_rejection)reason) {
-    case PEERS_ADMITTED:
-    case PEERS_REJECTED_VERSION:
-    case PEERS_REJECTED_CLUSTER:
-    case PEERS_REJECTED_IDENTITY:
-    case PEERS_REJECTED_UNKNOWN_PEER:
-    case PEERS_REJECTED_REMOVED:
-    case PEERS_REJECTED_DATA:
-    case PEERS_REJECTED_DUPLICATE:
-        return true;
-    }
-    return false;
-}
-
 size_t peer_handshake_codec_put_result(const struct peer_handshake_result *result, uint8_t *dst)
 {
     size_t len_text = strnlen(result->text, PEER_HANDSHAKE_TEXT_MAX);
@@ -190,7 +174,7 @@ int peer_handshake_codec_get_result(const uint8_t *bytes, size_t len_bytes,
         return MS_EPROTO;
     }
     reason = ms_le_get_u32(bytes + OFFSET_REASON);
-    if (!reason_is_known(reason)) {
+    if (reason > PEERS_REJECTED_LAST) {
         return MS_EPROTO;
     }
     len_text = len_bytes - OFFSET_TEXT;
