@@ -4,9 +4,7 @@
  * Neither module has direct access to the core or the links. Each receives a table of the functions
  * in this file.
  */
-#include <assert.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "raftd/conf/snapshot_conf.h"
@@ -145,23 +143,12 @@ static int send_to_storaged(void *ctx, enum ms_ipc_type type, const void *body, 
                             const void *payload, size_t payload_bytes)
 {
     struct raftd_node *node = ctx;
-    void *dst_body = NULL;
-    void *dst_payload = NULL;
-    int rc;
 
+    (void)body_bytes; /* The link knows the body size of each type. */
     if (!ms_link_is_open(&node->apply.link) || !node->apply.have_state) {
         return MS_EAGAIN;
     }
-    rc = ms_link_begin(&node->apply.link, type, payload_bytes, &dst_body, &dst_payload);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    memcpy(dst_body, body, body_bytes);
-    if (payload_bytes > 0) {
-        memcpy(dst_payload, payload, payload_bytes);
-    }
-    ms_link_commit(&node->apply.link);
-    return MS_OK;
+    return ms_link_send_payload(&node->apply.link, type, body, payload, payload_bytes);
 }
 
 static void report_snapshot(void *ctx, node_id peer, bool failed)

@@ -160,7 +160,8 @@ static bool may_run(struct raftd_node *node)
 {
     const bool is_joining = node->config.join != 0 && !was_removed(node);
 
-    if (raftd_node_is_member(node) || is_joining || node->membership.conf.member_count == 0) {
+    if (membership_find(&node->membership.conf, node->config.id) != NULL || is_joining ||
+        node->membership.conf.member_count == 0) {
         return true;
     }
     if (!node->options.first_start) {

@@ -210,8 +210,8 @@ Test(admission, bootstrap_does_not_wait_for_absent_peers)
     init(&a, 1, THREE, false);
     init(&b, 2, OTHER, false);
     admission_set_bootstrapping(&a, true);
-    admission_absent(&a, 2);
-    admission_absent(&a, 3);
+    admission_mark_tried(&a, 2);
+    admission_mark_tried(&a, 3);
     cr_assert(!admission_elections_disabled(&a, start));
     cr_assert_eq(dial(&a, &b, 0), PEERS_REJECTED_CLUSTER);
     cr_assert(admission_elections_disabled(&a, start),
