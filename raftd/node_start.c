@@ -84,12 +84,6 @@ static void start_with_empty_log(struct raftd_node *node)
     }
 }
 
-void raftd_node_bootstrapped(struct raftd_node *node)
-{
-    admission_set_bootstrapping(&node->admission, true);
-    raftd_node_create_core(node);
-}
-
 /* Checks that the log and the state machine are consistent. Fails the node if they are not. */
 static int check_consistency(struct raftd_node *node)
 {

@@ -40,6 +40,7 @@
 #include "raftd/peer/codec.h"
 
 #include <assert.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -391,13 +392,9 @@ static int get_conf(const uint8_t *bytes, size_t len_bytes, struct raft_conf_sta
     size_t total = 0;
 
     *out = (struct raft_conf_state){.auto_leave = bytes[OFFSET_OFFER_AUTO_LEAVE] == 1};
-    if (bytes[OFFSET_OFFER_AUTO_LEAVE] > 1) {
+    if (bytes[OFFSET_OFFER_AUTO_LEAVE] > 1 ||
+        !sodium_is_zero(bytes + OFFSET_OFFER_ZERO, OFFSET_OFFER_IDS - OFFSET_OFFER_ZERO)) {
         return MS_EPROTO;
-    }
-    for (size_t i = OFFSET_OFFER_ZERO; i < OFFSET_OFFER_IDS; i++) {
-        if (bytes[i] != 0) {
-            return MS_EPROTO;
-        }
     }
     for (size_t i = 0; i < ID_LISTS; i++) {
         lists[i]->count = bytes[OFFSET_OFFER_COUNTS + i];

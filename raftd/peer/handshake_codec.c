@@ -127,13 +127,9 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
     struct peers_hello hello;
 
     if (len_bytes != PEER_HANDSHAKE_HELLO_BYTES || bytes[OFFSET_CHANNEL] > PEER_CHANNEL_SNAPSHOT ||
-        (bytes[OFFSET_HELLO_FLAGS] & ~FLAG_BOOTSTRAPPING) != 0) {
+        (bytes[OFFSET_HELLO_FLAGS] & ~FLAG_BOOTSTRAPPING) != 0 ||
+        !sodium_is_zero(bytes + OFFSET_ZERO, OFFSET_CLUSTER_ID - OFFSET_ZERO)) {
         return MS_EPROTO;
-    }
-    for (size_t i = OFFSET_ZERO; i < OFFSET_CLUSTER_ID; i++) {
-        if (bytes[i] != 0) {
-            return MS_EPROTO;
-        }
     }
     hello = (struct peers_hello){
         .cluster_id = ms_le_get_u64(bytes + OFFSET_CLUSTER_ID),
