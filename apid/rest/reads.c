@@ -9,7 +9,6 @@ struct read_call {
     struct call call;
     struct store_read_request read_request;
     struct ms_op op;
-    struct list list; /* Used only for a prefix listing. */
 };
 
 /* Responds with the error for a read that returned no result. */
@@ -43,31 +42,26 @@ static void on_key_read(void *ctx, const struct store_result *result)
     call_respond(&read->call, &response);
 }
 
-static void begin_list(void *ctx)
-{
-    struct read_call *read = ctx;
-
-    list_fini(&read->list);
-    list_init(&read->list, read->call.request.limit);
-}
-
-static bool add_entry(void *ctx, const struct ms_kv *kv)
-{
-    return list_add(&((struct read_call *)ctx)->list, kv);
-}
-
-static const struct store_visitor list_visitor = {.begin = begin_list, .visit = add_entry};
-
 static void on_list_read(void *ctx, const struct store_result *result)
 {
-    struct read_call *read = ctx;
-    /* Move the list out of `read`, which may be freed when the response is sent. */
-    struct list list = read->list;
+    const struct read_call *read = ctx;
+    struct ms_kv_list kvs;
+    struct list list;
+    struct ms_kv kv;
 
-    read->list = (struct list){.text = NULL};
     if (result->op == NULL) {
         reject_read(&read->call, result);
-    } else if (list_finish(&list) != MS_OK) {
+        return;
+    }
+    kvs = result->op->kvs;
+    list_init(&list, read->call.request.limit);
+    list.is_truncated = (result->op->flags & MS_OP_RESULT_MORE) != 0;
+    while (ms_kv_list_next(&kvs, &kv)) {
+        if (!list_add(&list, &kv)) {
+            break;
+        }
+    }
+    if (list_finish(&list) != MS_OK) {
         call_reject(&read->call, API_ERROR_INTERNAL);
     } else {
         const struct response response = read_response_for_list(&list);
@@ -82,7 +76,6 @@ static void on_client_gone(void *memory)
     struct read_call *read = memory;
 
     store_cancel(&read->read_request.call);
-    list_fini(&read->list);
 }
 
 /*
@@ -100,10 +93,12 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
         .call = call_to_store_call(&read->call, is_list ? on_list_read : on_key_read, read),
         .op = &read->op,
         .serializable = request->serializable,
-        .visitor = is_list ? &list_visitor : NULL,
-        /* The extra key shows whether the listing is truncated. */
-        .keys_max = is_list ? request->limit + 1 : 0,
     };
+    if (is_list) {
+        /* JSON is larger than the keys and values, so the page holds all that the listing can. */
+        read->op.get.page_bytes = LIST_BYTES_MAX;
+        read->op.get.limit = request->limit;
+    }
 }
 
 void reads_start(const struct call *call)
@@ -118,7 +113,6 @@ void reads_start(const struct call *call)
         list_range(request, http_alloc(call->exchange, LIST_RANGE_BYTES(request)), &range);
     }
     immediate.call = *call;
-    immediate.list = (struct list){.text = NULL};
     prepare_read(&immediate, &range);
     if (store_read_now(call->rest->store, &immediate.read_request)) {
         return;

@@ -48,6 +48,43 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
     barrier_on_store_opened(&store->barrier, opened->read_floor, true);
 }
 
+/*
+ * Handles a result that this process has no memory for. storaged is not at fault, so the link stays
+ * open. A read fails at once. A proposal waits for a resent result or for its deadline.
+ */
+static void on_out_of_memory(struct store *store, const struct ms_ipc_message *message)
+{
+    const void *body = message->body;
+
+    ms_log(MS_LOG_WARN, "out of memory while receiving a result from storaged",
+           MS_F_STR("type", ms_ipc_name(message->type)), MS_F_U64("bytes", message->payload_bytes));
+    if (message->type == MS_IPC_STORE_VALUE) {
+        remote_fail_busy(store, ((const struct ms_store_value *)body)->request);
+    } else if (message->type == MS_IPC_STORE_RESULT) {
+        remote_fail_busy(store, ((const struct ms_store_result *)body)->request);
+    }
+}
+
+/*
+ * Sets *out to the message's payload in private memory, because storaged could modify the ring
+ * while the payload is decoded. Returns false, after handling the error, if memory runs out.
+ */
+static bool get_private_payload(struct store *store, const struct ms_ipc_message *message,
+                                const uint8_t **out)
+{
+    *out = message->payload;
+    if (message->payload_bytes == 0 || store->storaged.link.reassembled != NULL) {
+        return true;
+    }
+    store->payload_copy.used = 0; /* the buffer is bounded by the size of a ring record */
+    if (ms_result_bytes(&store->payload_copy, message->payload, message->payload_bytes) != MS_OK) {
+        on_out_of_memory(store, message);
+        return false;
+    }
+    *out = store->payload_copy.data;
+    return true;
+}
+
 /* Handles one message. Returns false on a protocol violation. */
 static bool handle(struct store *store, const struct ms_ipc_message *message)
 {
@@ -56,14 +93,11 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         struct ms_read_ready ready;
         struct ms_store_opened opened;
         struct ms_apply_result result;
-        struct ms_result_part part;
         struct ms_wait_done done;
         struct ms_store_space space;
         struct ms_member_response member;
         struct ms_store_value value;
-        struct ms_store_keys keys;
         struct ms_store_result read;
-        struct ms_lease_info leases;
         struct ms_backup_chunk backup;
     } body;
     char directory[MS_CONFIG_PATH_BYTES];
@@ -96,16 +130,10 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         directory[message->payload_bytes] = '\0';
         on_store_opened(store, &body.opened, directory);
         return true;
-    case MS_IPC_RESULT_PART:
-        return ms_result_reassembly_add(&store->result_reassembly, &body.part, message->payload,
-                                        message->payload_bytes) == MS_OK;
     case MS_IPC_APPLY_RESULT:
-        if (ms_result_reassembly_end(&store->result_reassembly, &body.result, message->payload,
-                                     message->payload_bytes, &result_body) != MS_OK) {
-            return false;
-        }
         store_record_revision(store, body.result.revision);
-        return proposals_on_applied(store, &body.result, result_body);
+        return !get_private_payload(store, message, &result_body) ||
+               proposals_on_applied(store, &body.result, result_body, message->payload_bytes);
     case MS_IPC_WAIT_DONE:
         barrier_on_wait_done(&store->barrier, body.done.request, body.done.applied);
         return true;
@@ -116,14 +144,9 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     case MS_IPC_STORE_VALUE:
         store_record_revision(store, body.value.store_revision);
         return remote_on_value(store, &body.value, message->payload, message->payload_bytes);
-    case MS_IPC_STORE_KEYS:
-        store_record_revision(store, body.keys.store_revision);
-        return remote_on_keys(store, &body.keys, message->payload, message->payload_bytes);
     case MS_IPC_STORE_RESULT:
-        return remote_on_result(store, &body.read, message->payload, message->payload_bytes);
-    case MS_IPC_LEASE_INFO:
-        store_record_revision(store, body.leases.revision);
-        return remote_on_leases(store, &body.leases, message->payload, message->payload_bytes);
+        return !get_private_payload(store, message, &result_body) ||
+               remote_on_result(store, &body.read, result_body, message->payload_bytes);
     case MS_IPC_BACKUP_CHUNK:
         return backups_on_chunk(store, &body.backup, message->payload, message->payload_bytes);
     default: /* unreachable: ms_link_receive() accepts only types addressed to apid */
@@ -140,11 +163,14 @@ static void receive(struct worker_link *sibling, unsigned max)
 
     for (unsigned i = 0; i < max && valid; i++) {
         rc = ms_link_receive(&sibling->link, &message);
-        if (rc != MS_OK) {
+        if (rc == MS_OK) {
+            sibling->has_received = true;
+            valid = handle(sibling->store, &message);
+        } else if (rc == MS_ENOMEM) {
+            on_out_of_memory(sibling->store, &message);
+        } else {
             break;
         }
-        sibling->has_received = true;
-        valid = handle(sibling->store, &message);
         if (!ms_link_is_open(&sibling->link)) {
             return; /* handling the message closed the link */
         }
@@ -152,7 +178,7 @@ static void receive(struct worker_link *sibling, unsigned max)
     }
     if (!valid) {
         worker_link_fail(sibling, ms_ipc_name(message.type));
-    } else if (rc != MS_OK && rc != MS_EAGAIN && rc != MS_EPEER) {
+    } else if (rc == MS_EPROTO || rc == MS_ECORRUPT) {
         worker_link_fail(sibling, ms_status_text(rc));
     }
 }

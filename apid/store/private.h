@@ -6,7 +6,7 @@
  *   proposals.c    proposes commands, and resends those that may have been lost
  *   reads.c        decides when and where each read runs
  *   view.c         reads the memory engine directly
- *   remote.c       reads through storaged; remote_results.c handles some responses
+ *   remote.c       reads through storaged
  *   members.c      membership changes
  *   backups.c      streams snapshots to clients
  *   read_result.c  delivers read results to callers
@@ -21,13 +21,6 @@
 #include "apid/store/deadlines.h"
 #include "apid/store/store.h"
 #include "apid/store/view.h"
-#include "common/ipc/result_reassembly.h"
-
-/*
- * Maximum number of concurrent paged reads. Each holds a response buffer in its API front end.
- * Further paged reads wait.
- */
-#define STORE_PAGED_MAX 16
 
 /* The link to a sibling worker (raftd or storaged) and its connection state. */
 struct worker_link {
@@ -43,12 +36,12 @@ struct store {
     struct store_options options;
     struct worker_link raftd;
     struct worker_link storaged;
+    struct ms_result_writer payload_copy; /* private copy of the result that is being decoded */
 
     struct deadlines deadlines; /* deadlines of all pending calls */
     size_t calls_bytes;         /* memory held by pending calls */
 
     struct inflight proposals;
-    struct ms_result_reassembly result_reassembly; /* the proposal result being received */
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     bool is_full;                  /* the engine is full, as reported by storaged */
     uint32_t alarms;               /* MS_ALARM_BIT of each active alarm, as reported by storaged */
@@ -59,11 +52,6 @@ struct store {
     size_t iteration_bytes; /* bytes read from the memory engine in this event loop iteration */
 
     struct inflight remote; /* reads sent to storaged */
-    struct ms_queue paged_waiting;
-    size_t paged_count;
-    uint8_t *page; /* private copy of the current STORE_KEYS payload; owned */
-    size_t page_capacity;
-    struct ms_result_reassembly read_reassembly; /* the read result being received */
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
@@ -170,7 +158,7 @@ void proposals_send(struct store *store);
  * malformed.
  */
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *result,
-                          const uint8_t *body);
+                          const uint8_t *body, size_t body_bytes);
 
 /*
  * Handles PROPOSE_REJECTED. The call fails if no other copy of the proposal is outstanding and the
@@ -212,20 +200,14 @@ void reads_close_view(struct store *store);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 
-/* Initializes the table of remote reads. Returns MS_ENOMEM on failure. */
-int remote_init(struct store *store);
-
-/* Frees the table of remote reads and its buffers. */
-void remote_fini(struct store *store);
-
 /* Starts a read through storaged, which runs it once req->gate.index is applied. */
 void remote_start(struct store *store, struct store_read_request *req);
 
 /* Sends unsent read requests to storaged until the ring is full. */
 void remote_send(struct store *store);
 
-/* Returns the pending read with this request id, or NULL. */
-struct store_read_request *remote_find(struct store *store, uint64_t request);
+/* Fails the pending read with this request id, if there is one, with STORE_BUSY. */
+void remote_fail_busy(struct store *store, uint64_t request);
 
 /* Releases the remote state of a read that has completed or been canceled. */
 void remote_detach(struct store *store, struct store_read_request *req);
@@ -238,25 +220,11 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value,
                      const uint8_t *payload, size_t payload_bytes);
 
 /*
- * Handles STORE_KEYS. A response for a canceled read is ignored. Returns false on a protocol
- * violation.
- */
-bool remote_on_keys(struct store *store, const struct ms_store_keys *keys, const uint8_t *payload,
-                    size_t payload_bytes);
-
-/*
- * Handles STORE_RESULT, and completes the read once all parts have arrived. Returns false on a
- * protocol violation.
+ * Handles STORE_RESULT. body must not point into shared memory. A response for a canceled read is
+ * ignored. Returns false on a protocol violation.
  */
 bool remote_on_result(struct store *store, const struct ms_store_result *result,
-                      const uint8_t *payload, size_t payload_bytes);
-
-/*
- * Handles LEASE_INFO. A response for a canceled read is ignored. Returns false on a protocol
- * violation.
- */
-bool remote_on_leases(struct store *store, const struct ms_lease_info *info, const uint8_t *payload,
-                      size_t payload_bytes);
+                      const uint8_t *body, size_t body_bytes);
 
 /*
  * Handles the exit or replacement of storaged. Pending reads return to the barrier until the store

@@ -192,21 +192,21 @@ static struct store_proposal *find(const struct store *store, const struct ms_op
 }
 
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *applied,
-                          const uint8_t *body)
+                          const uint8_t *body, size_t body_bytes)
 {
     struct store_proposal *proposal = find(store, &applied->id);
     struct store_result result = {.status = STORE_OK,
                                   .code = applied->code,
                                   .revision = applied->revision,
                                   .body = body,
-                                  .body_bytes = applied->body_bytes};
+                                  .body_bytes = body_bytes};
     struct ms_op_result op;
 
     if (proposal == NULL) {
         return true;
     }
     if (proposal->command.kind == MS_COMMAND_OP && applied->code == MS_RESULT_OK) {
-        if (ms_op_result_decode(body, applied->body_bytes, &op) != MS_OK) {
+        if (ms_op_result_decode(body, body_bytes, &op) != MS_OK) {
             return false;
         }
         result.op = &op;

@@ -67,6 +67,7 @@ int store_create(const struct store_options *options, struct store **out, struct
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the store");
     }
     store->options = *options;
+    store->payload_copy.limit = MS_REASSEMBLY_BYTES_MAX;
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->changes_unsent);
@@ -75,7 +76,8 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_queue_init(&store->backups_sent);
     reads_init(store);
     if (deadlines_init(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
-        inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK || remote_init(store) != MS_OK) {
+        inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||
+        inflight_init(&store->remote, STORE_CALLS_MAX) != MS_OK) {
         store_destroy(store);
         return ms_err_set(err, MS_ENOMEM, 0,
                           "out of memory while creating the store's call tables");
@@ -92,8 +94,8 @@ void store_destroy(struct store *store)
     worker_link_close(&store->raftd);
     worker_link_close(&store->storaged);
     reads_fini(store);
-    remote_fini(store);
-    ms_result_reassembly_fini(&store->result_reassembly);
+    ms_result_writer_fini(&store->payload_copy);
+    inflight_fini(&store->remote);
     inflight_fini(&store->proposals);
     deadlines_fini(&store->deadlines);
     free(store);

@@ -122,23 +122,6 @@ void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* ---- reads ------------------------------------------------------------------------------------*/
 
-/*
- * Receives the keys of a range one at a time. It is used for responses that are written
- * incrementally and need not fit in one result body.
- */
-struct store_visitor {
-    /*
-     * Called before the first key, and again if the read restarts. On a restart, discard the keys
-     * received so far.
-     */
-    void (*begin)(void *ctx);
-    /*
-     * Receives one key. kv is valid only during the call, and the callback must not call the store.
-     * Returns false to stop the read.
-     */
-    bool (*visit)(void *ctx, const struct ms_kv *kv);
-};
-
 /* A request for one page of events in a key range. */
 struct store_history {
     struct ms_events_request request; /* its filter callback, if set, receives call.ctx */
@@ -151,9 +134,6 @@ struct store_history {
     ms_event_emit *emit;
 };
 
-/* State of a range read that storaged serves in pages. */
-struct store_pages;
-
 /* State of a long read that this process runs in steps. */
 struct store_steps;
 
@@ -161,25 +141,15 @@ struct store_steps;
 struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
-    /*
-     * A lease query. The store fills in its request and index fields. The result is limited to one
-     * message, and result.leases gives the position to continue from.
+    /* A lease query. Its result is bounded, and result.leases gives the position to continue from.
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
     bool serializable; /* read local state without a barrier; otherwise the read is linearizable */
     bool wants_revision; /* also return the store revision for a single-key lookup */
-    /*
-     * Optional callback for the keys of a range. If it is NULL, result.op holds the keys. If the
-     * visitor stops the read, result.op has MS_OP_RESULT_MORE set and no valid key count.
-     */
-    const struct store_visitor *visitor;
-    uint32_t keys_max; /* hint: the most keys that the visitor will accept, or 0 if unknown */
     /* The remaining fields are private to the store. */
     struct barrier_read gate;
     struct inflight_op inflight;
-    struct ms_queue_node node;
-    struct store_pages *pages;
     struct store_steps *steps;
 };
 

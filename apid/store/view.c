@@ -2,7 +2,6 @@
 
 #include "apid/store/private.h"
 #include "common/kv/kv_reader.h"
-#include "common/kv/range.h"
 #include "common/kv/read_txn.h"
 
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err)
@@ -85,58 +84,6 @@ static int read_key(struct view *view, const struct store_read_request *req, siz
     return rc;
 }
 
-/* ---- ranges with a visitor ------------------------------------------------------------------- */
-
-static int on_key(void *ctx, const struct ms_kv *kv)
-{
-    const struct store_read_request *req = *(const struct store_read_request **)ctx;
-
-    return req->visitor->visit(req->call.ctx, kv) ? MS_OK : MS_EFULL;
-}
-
-/*
- * Passes the keys of a range to the visitor. The scan has no budget, because the visitor decides
- * when to stop.
- */
-static int visit_range(struct view *view, const struct store_read_request *req, size_t *read_bytes)
-{
-    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
-    struct ms_range_summary found = {.more = true};
-    struct ms_kv_reader counted;
-    struct ms_incremental_scan scan;
-    int rc;
-
-    ms_incremental_scan_init(&scan);
-    rc = ms_incremental_scan_begin(&scan, &reader, SIZE_MAX, &counted);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    req->visitor->begin(req->call.ctx);
-    rc = ms_range_read(&counted, req->op, on_key, &req, &found);
-    *read_bytes += scan.cost_bytes;
-    switch (rc) {
-    case MS_EFULL: /* the visitor stopped the read, so there is no key count */
-        found.revision = scan.revision;
-        break;
-    case MS_ECOMPACTED:
-        read_result_finish(req, MS_RESULT_COMPACTED, NULL);
-        return MS_OK;
-    case MS_EUNAVAILABLE:
-        read_result_finish(req, MS_RESULT_FUTURE_REVISION, NULL);
-        return MS_OK;
-    case MS_OK:
-        break;
-    default:
-        return rc;
-    }
-    read_result_finish(req, MS_RESULT_OK,
-                       &(struct ms_op_result){.kind = MS_OP_RANGE,
-                                              .flags = found.more ? MS_OP_RESULT_MORE : 0,
-                                              .revision = found.revision,
-                                              .keys = found.count});
-    return MS_OK;
-}
-
 /* ---- history --------------------------------------------------------------------------------- */
 
 static int read_history(struct view *view, const struct store_read_request *req, size_t *read_bytes)
@@ -194,8 +141,6 @@ int view_read(struct view *view, const struct store_read_request *req, size_t *r
         rc = read_history(view, req, read_bytes);
     } else if (read_is_single_key(req)) {
         rc = read_key(view, req, read_bytes);
-    } else if (req->visitor != NULL) {
-        rc = visit_range(view, req, read_bytes);
     } else {
         rc = read_op(view, req, read_bytes);
     }

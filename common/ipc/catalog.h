@@ -6,14 +6,16 @@
  * type enum, the message names and the receiver's checks (known type, permitted sender, exact
  * length) are all generated from the table.
  *
- * Ids are never reused. Messages use host byte order, because they never leave the machine. All
- * padding is explicit and zero.
+ * Ids are never reused: 0x0408 to 0x040c and 0x040f belonged to messages that have been removed.
+ * Messages use host byte order, because they never leave the machine. All padding is explicit and
+ * zero.
  */
 #ifndef METASTORE_COMMON_IPC_CATALOG_H
 #define METASTORE_COMMON_IPC_CATALOG_H
 
 #include <stdint.h>
 
+#include "common/ipc/lease_info.h"
 #include "common/ipc/member_request.h"
 #include "common/kv/result_code.h"
 #include "common/roles.h"
@@ -33,67 +35,58 @@ enum ms_link_kind {
 
 #define MS_PAYLOAD_NONE  0
 #define MS_PAYLOAD_BYTES 1
-/*
- * The payload may be split into parts by ms_link_send_long(). Each direction of a link may have
- * only one such message type.
- */
+/* The payload may exceed one ring record. ms_link_send_long() splits it into parts. */
 #define MS_PAYLOAD_LONG 2
 
 /* clang-format off */
-#define MS_IPC_CATALOG(X)                                                                      \
-    /* id    name             link        from      to        body                  payload */ \
-    X(0x0101, PROPOSE,        API_RAFT,   APID,     RAFTD,    struct ms_propose,         BYTES)  \
-    X(0x0102, PROPOSE_REJECTED, API_RAFT,  RAFTD,    APID,     struct ms_propose_rejected, NONE)   \
-    X(0x0103, READ_INDEX,     API_RAFT,   APID,     RAFTD,    struct ms_read_index,      NONE)   \
-    X(0x0104, READ_READY,     API_RAFT,   RAFTD,    APID,     struct ms_read_ready,      NONE)   \
-    X(0x0105, MEMBER_REQUEST, API_RAFT,   APID,     RAFTD,    struct ms_member_request,  BYTES)  \
-    X(0x0106, MEMBER_RESPONSE,  API_RAFT,   RAFTD,    APID,     struct ms_member_response,   BYTES)  \
-    X(0x0107, PROPOSALS_LOST, API_RAFT,   RAFTD,    APID,     struct ms_proposals_lost,  NONE)   \
-    X(0x0201, LOG_STATE,      RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_state,       BYTES)  \
-    X(0x0202, LOG_APPEND,     RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_append,      LONG)   \
-    X(0x0203, LOG_DURABLE,    RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_durable,     NONE)   \
-    X(0x0204, LOG_SPACE,      RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_space,       NONE)   \
-    X(0x0205, LOG_CONF,       RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_conf,        BYTES)  \
-    X(0x0206, LOG_SNAPSHOT,   RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_snapshot,    BYTES)  \
-    X(0x0301, APPLY_STATE,    RAFT_APPLY, STORAGED, RAFTD,    struct ms_apply_state,     NONE)   \
-    X(0x0302, APPLY_ENTRIES,  RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_entries,   LONG)   \
-    X(0x0303, APPLY_DONE,     RAFT_APPLY, STORAGED, RAFTD,    struct ms_apply_done,      NONE)   \
-    X(0x0304, LOG_READ,       RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_read,        NONE)   \
-    X(0x0305, LOG_ENTRIES,    RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_entries,     LONG)   \
-    X(0x0306, LOG_COMPACTED,  RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_compacted,   NONE)   \
-    X(0x0307, INTERNAL_PROPOSAL,        RAFT_APPLY, STORAGED, RAFTD,    struct ms_internal_proposal,         BYTES)  \
-    X(0x0308, APPLY_CONF,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_conf,      BYTES)  \
-    X(0x0309, SNAP_OPEN,      RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_open,       NONE)   \
-    X(0x030a, SNAP_OPENED,    RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_opened,     BYTES)  \
-    X(0x030b, SNAP_READ,      RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_read,       NONE)   \
-    X(0x030c, SNAP_DATA,      RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_data,       BYTES)  \
-    X(0x030d, SNAP_CLOSE,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_close,      NONE)   \
-    X(0x030e, SNAP_RECEIVE,   RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_receive,    NONE)   \
-    X(0x030f, SNAP_WRITE,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_write,      BYTES)  \
-    X(0x0310, SNAP_PROGRESS,  RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_progress,   NONE)   \
-    X(0x0311, SNAP_ABANDON,   RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_abandon,    NONE)   \
-    X(0x0312, APPLY_SNAPSHOT, RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_snapshot,  NONE)   \
-    X(0x0313, LOG_TERMS_READ, RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_terms_read,  NONE)   \
-    X(0x0314, LOG_TERMS,      RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_terms,       BYTES)  \
-    X(0x0315, SNAP_REVERIFY,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_reverify,      NONE)   \
-    X(0x0401, STORE_OPENED,   API_STORE,  STORAGED, APID,     struct ms_store_opened,    BYTES)  \
-    X(0x0402, APPLY_RESULT,   API_STORE,  STORAGED, APID,     struct ms_apply_result,    BYTES)  \
-    X(0x0403, WAIT_APPLIED,   API_STORE,  APID,     STORAGED, struct ms_wait_applied,    NONE)   \
-    X(0x0404, WAIT_DONE,      API_STORE,  STORAGED, APID,     struct ms_wait_done,       NONE)   \
-    X(0x0405, STORE_SPACE,    API_STORE,  STORAGED, APID,     struct ms_store_space,     NONE)   \
-    X(0x0406, STORE_GET,      API_STORE,  APID,     STORAGED, struct ms_store_get,       BYTES)  \
-    X(0x0407, STORE_VALUE,    API_STORE,  STORAGED, APID,     struct ms_store_value,     LONG)   \
-    X(0x0408, STORE_LIST,     API_STORE,  APID,     STORAGED, struct ms_store_list,      BYTES)  \
-    X(0x0409, STORE_KEYS,     API_STORE,  STORAGED, APID,     struct ms_store_keys,      BYTES)  \
-    X(0x040a, RESULT_PART,    API_STORE,  STORAGED, APID,     struct ms_result_part,     BYTES)  \
-    X(0x040b, LEASE_READ,     API_STORE,  APID,     STORAGED, struct ms_lease_read,      NONE)   \
-    X(0x040c, LEASE_INFO,     API_STORE,  STORAGED, APID,     struct ms_lease_info,      BYTES)  \
-    X(0x040d, STORE_READ,     API_STORE,  APID,     STORAGED, struct ms_store_read,      BYTES)  \
-    X(0x040e, STORE_RESULT,   API_STORE,  STORAGED, APID,     struct ms_store_result,    BYTES)  \
-    X(0x040f, STORE_EVENTS,   API_STORE,  APID,     STORAGED, struct ms_store_events,    BYTES)  \
-    X(0x0410, BACKUP_READ,    API_STORE,  APID,     STORAGED, struct ms_backup_read,     NONE)   \
-    X(0x0411, BACKUP_CHUNK,   API_STORE,  STORAGED, APID,     struct ms_backup_chunk,    BYTES)  \
-    X(0x0412, BACKUP_END,     API_STORE,  APID,     STORAGED, struct ms_backup_end,      NONE)
+#define MS_IPC_CATALOG(X)                                                                                \
+    /* id     name               link        from      to        body                         payload */ \
+    X(0x0101, PROPOSE,           API_RAFT,   APID,     RAFTD,    struct ms_propose,           BYTES)     \
+    X(0x0102, PROPOSE_REJECTED,  API_RAFT,   RAFTD,    APID,     struct ms_propose_rejected,  NONE)      \
+    X(0x0103, READ_INDEX,        API_RAFT,   APID,     RAFTD,    struct ms_read_index,        NONE)      \
+    X(0x0104, READ_READY,        API_RAFT,   RAFTD,    APID,     struct ms_read_ready,        NONE)      \
+    X(0x0105, MEMBER_REQUEST,    API_RAFT,   APID,     RAFTD,    struct ms_member_request,    BYTES)     \
+    X(0x0106, MEMBER_RESPONSE,   API_RAFT,   RAFTD,    APID,     struct ms_member_response,   BYTES)     \
+    X(0x0107, PROPOSALS_LOST,    API_RAFT,   RAFTD,    APID,     struct ms_proposals_lost,    NONE)      \
+    X(0x0201, LOG_STATE,         RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_state,         BYTES)     \
+    X(0x0202, LOG_APPEND,        RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_append,        LONG)      \
+    X(0x0203, LOG_DURABLE,       RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_durable,       NONE)      \
+    X(0x0204, LOG_SPACE,         RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_space,         NONE)      \
+    X(0x0205, LOG_CONF,          RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_conf,          BYTES)     \
+    X(0x0206, LOG_SNAPSHOT,      RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_snapshot,      BYTES)     \
+    X(0x0301, APPLY_STATE,       RAFT_APPLY, STORAGED, RAFTD,    struct ms_apply_state,       NONE)      \
+    X(0x0302, APPLY_ENTRIES,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_entries,     LONG)      \
+    X(0x0303, APPLY_DONE,        RAFT_APPLY, STORAGED, RAFTD,    struct ms_apply_done,        NONE)      \
+    X(0x0304, LOG_READ,          RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_read,          NONE)      \
+    X(0x0305, LOG_ENTRIES,       RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_entries,       LONG)      \
+    X(0x0306, LOG_COMPACTED,     RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_compacted,     NONE)      \
+    X(0x0307, INTERNAL_PROPOSAL, RAFT_APPLY, STORAGED, RAFTD,    struct ms_internal_proposal, BYTES)     \
+    X(0x0308, APPLY_CONF,        RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_conf,        BYTES)     \
+    X(0x0309, SNAP_OPEN,         RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_open,         NONE)      \
+    X(0x030a, SNAP_OPENED,       RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_opened,       BYTES)     \
+    X(0x030b, SNAP_READ,         RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_read,         NONE)      \
+    X(0x030c, SNAP_DATA,         RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_data,         BYTES)     \
+    X(0x030d, SNAP_CLOSE,        RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_close,        NONE)      \
+    X(0x030e, SNAP_RECEIVE,      RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_receive,      NONE)      \
+    X(0x030f, SNAP_WRITE,        RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_write,        BYTES)     \
+    X(0x0310, SNAP_PROGRESS,     RAFT_APPLY, STORAGED, RAFTD,    struct ms_snap_progress,     NONE)      \
+    X(0x0311, SNAP_ABANDON,      RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_abandon,      NONE)      \
+    X(0x0312, APPLY_SNAPSHOT,    RAFT_APPLY, RAFTD,    STORAGED, struct ms_apply_snapshot,    NONE)      \
+    X(0x0313, LOG_TERMS_READ,    RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_terms_read,    NONE)      \
+    X(0x0314, LOG_TERMS,         RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_terms,         BYTES)     \
+    X(0x0315, SNAP_REVERIFY,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_reverify,     NONE)      \
+    X(0x0401, STORE_OPENED,      API_STORE,  STORAGED, APID,     struct ms_store_opened,      BYTES)     \
+    X(0x0402, APPLY_RESULT,      API_STORE,  STORAGED, APID,     struct ms_apply_result,      LONG)      \
+    X(0x0403, WAIT_APPLIED,      API_STORE,  APID,     STORAGED, struct ms_wait_applied,      NONE)      \
+    X(0x0404, WAIT_DONE,         API_STORE,  STORAGED, APID,     struct ms_wait_done,         NONE)      \
+    X(0x0405, STORE_SPACE,       API_STORE,  STORAGED, APID,     struct ms_store_space,       NONE)      \
+    X(0x0406, STORE_GET,         API_STORE,  APID,     STORAGED, struct ms_store_get,         BYTES)     \
+    X(0x0407, STORE_VALUE,       API_STORE,  STORAGED, APID,     struct ms_store_value,       LONG)      \
+    X(0x040d, STORE_READ,        API_STORE,  APID,     STORAGED, struct ms_store_read,        BYTES)     \
+    X(0x040e, STORE_RESULT,      API_STORE,  STORAGED, APID,     struct ms_store_result,      LONG)      \
+    X(0x0410, BACKUP_READ,       API_STORE,  APID,     STORAGED, struct ms_backup_read,       NONE)      \
+    X(0x0411, BACKUP_CHUNK,      API_STORE,  STORAGED, APID,     struct ms_backup_chunk,      BYTES)     \
+    X(0x0412, BACKUP_END,        API_STORE,  APID,     STORAGED, struct ms_backup_end,        NONE)
 /* clang-format on */
 
 enum ms_ipc_type {
@@ -507,7 +500,7 @@ struct ms_apply_snapshot {
 /*
  * STORE_OPENED: the first message on every new link, repeated whenever the engine's file is
  * replaced. The payload is the directory of the memory engine. Without a payload, apid must read
- * through STORE_GET, STORE_LIST and STORE_READ. Reads that skip ReadIndex must wait until applied
+ * through STORE_GET and STORE_READ. Reads that skip ReadIndex must wait until applied
  * >= read_floor.
  */
 struct ms_store_opened {
@@ -517,65 +510,13 @@ struct ms_store_opened {
 
 /*
  * APPLY_RESULT: the result of a proposal, sent after its effect is committed in the engine. The
- * payload is the result body (common/kv/result.h). For a long body, the payload is only the last
- * part, and RESULT_PART messages carry the earlier parts.
+ * payload is the result body (common/kv/result.h).
  */
 struct ms_apply_result {
     struct ms_op_id id;
-    uint64_t revision;   /* store revision after the operation; for a put, the key's mod revision */
-    uint32_t code;       /* enum ms_result_code */
-    uint32_t body_bytes; /* total length of the result body, at most MS_RESULT_BODY_MAX */
-};
-
-/*
- * RESULT_PART: the next part of a long result body. A part at offset 0 starts a new body and
- * discards any incomplete one, which storaged will send again. See common/ipc/result_reassembly.h.
- */
-struct ms_result_part {
-    struct ms_op_id id;
-    uint32_t offset; /* offset of this payload within the result body */
+    uint64_t revision; /* store revision after the operation; for a put, the key's mod revision */
+    uint32_t code;     /* enum ms_result_code */
     uint32_t pad;
-};
-
-/* Maximum payload of one message that carries part of a result body. */
-#define MS_RESULT_CHUNK_BYTES (64u * 1024u)
-
-enum ms_lease_read_kind {
-    MS_LEASE_READ_TIME = 1, /* the granted and remaining TTL of one lease */
-    /* the TTLs plus the attached keys, starting at from_revision and from_sub */
-    MS_LEASE_READ_KEYS = 2,
-    MS_LEASE_READ_LIST = 3, /* all leases with ids greater than `lease` */
-};
-
-/*
- * LEASE_READ: requests lease information. The response is one LEASE_INFO of bounded size, so a long
- * list takes several requests. Remaining times come from this node's clock, but only the leader's
- * clock decides when a lease expires.
- */
-struct ms_lease_read {
-    uint64_t request;
-    raft_index index; /* storaged responds once it has applied this index */
-    uint64_t lease;
-    uint64_t from_revision; /* 0, or next_revision from the previous response */
-    uint32_t from_sub;
-    uint32_t kind; /* enum ms_lease_read_kind */
-};
-
-/*
- * LEASE_INFO: the response to LEASE_READ. The payload is either `count` keys, each preceded by a
- * 4-byte length, or `count` leases in id order. See common/ipc/lease_info.h.
- */
-struct ms_lease_info {
-    uint64_t request;
-    uint64_t lease;
-    uint64_t ttl_s;
-    uint64_t remaining_ms; /* 0 if the lease has expired and is about to be revoked */
-    uint64_t revision;     /* current store revision */
-    uint64_t next_revision;
-    uint32_t next_sub;
-    uint32_t count;
-    uint32_t more;  /* 1 if more remain; continue from next_revision and next_sub, or the last id */
-    int32_t status; /* MS_OK, MS_ENOENT (no such lease), MS_ENOMEM or MS_EINVAL */
 };
 
 /* WAIT_APPLIED: asks storaged to send WAIT_DONE with the same request id once applied >= index. */
@@ -600,24 +541,20 @@ struct ms_store_space {
 };
 
 /*
- * The following messages read an engine that only storaged can open. storaged responds once to each
- * request, after applying the request's index. Waiting requests do not block others, so responses
- * may arrive in any order. If the link closes, apid resends the pending requests. Revision 0 means
- * the latest revision.
- *
- * A response has one of these statuses:
- *
- *   MS_OK
- *   MS_ENOENT      STORE_GET only: the key did not exist at that revision
- *   MS_ECOMPACTED  the revision has been compacted
- *   MS_EINVAL      the revision is in the future
- *   MS_ERANGE      STORE_LIST only: the first value does not fit in the ring, because it was
- *                  written under a larger --max-request-bytes. The payload is its key,
- *                  which apid then reads with STORE_GET.
+ * STORE_GET and STORE_READ ask storaged to read what apid cannot read itself. storaged responds
+ * once to each request, after applying the request's index. Waiting requests do not block others,
+ * so responses may arrive in any order. If the link closes, apid resends the pending requests.
  */
 
 /*
- * STORE_GET: reads the key in the payload. The response is STORE_VALUE, whose payload is the value.
+ * STORE_GET: reads the key in the payload. It is the fast path for the most common read. Revision 0
+ * means the latest revision. The response is STORE_VALUE, whose payload is the value and whose
+ * status is one of these:
+ *
+ *   MS_OK
+ *   MS_ENOENT      the key did not exist at that revision
+ *   MS_ECOMPACTED  the revision has been compacted
+ *   MS_EINVAL      the revision is in the future
  */
 struct ms_store_get {
     uint64_t request;
@@ -636,82 +573,49 @@ struct ms_store_value {
     uint32_t pad;
 };
 
-/*
- * STORE_LIST: lists keys and values in byte order. The payload is the start key followed by the
- * exclusive end key. An empty key means no bound. The start key is inclusive unless `after` is set.
- *
- * The response is one STORE_KEYS. It may hold fewer keys than requested, or none, because storaged
- * bounds the work per response so as not to delay applying.
- */
-struct ms_store_list {
-    uint64_t request;
-    raft_index index;
-    uint64_t revision;
-    uint32_t from_bytes;
-    uint32_t to_bytes;
-    uint32_t limit; /* at least 1 */
-    uint32_t after;
+enum ms_store_read_kind {
+    /*
+     * The payload is a read-only operation (common/kv/op.h). The response has a result body
+     * (common/kv/result.h) if its code is MS_RESULT_OK. A long read runs in steps
+     * (common/kv/read_scheduler.h) and is dropped without a response at its deadline.
+     */
+    MS_STORE_READ_OP = 1,
+    /*
+     * The payload is the key of a range followed by its end. The response has a page of events
+     * (common/kv/events_page.h), even if its code is MS_RESULT_COMPACTED.
+     */
+    MS_STORE_READ_EVENTS = 2,
+    /* There is no payload. The response has lease information (common/ipc/lease_info.h). */
+    MS_STORE_READ_LEASES = 3,
 };
 
-/*
- * STORE_KEYS: the response to STORE_LIST. The payload has `count` entries, each a struct
- * ms_store_key followed by the key and value, zero-padded to a multiple of 8. A continuation key of
- * next_bytes follows the entries. If that key is not empty, request the next page after it, at the
- * same revision.
- */
-struct ms_store_keys {
-    uint64_t request;
-    uint64_t revision; /* the revision that was read */
-    uint64_t store_revision;
-    uint32_t count;
-    uint32_t next_bytes;
-    int32_t status;
-    uint32_t pad;
-};
-
-struct ms_store_key {
-    uint64_t create_revision;
-    uint64_t mod_revision;
-    uint64_t version;
-    uint64_t lease;
-    uint32_t key_bytes;
-    uint32_t value_bytes;
-};
-
-/*
- * STORE_READ: executes the read-only operation in the payload (common/kv/op.h). The result body
- * (common/kv/result.h) is returned in one or more STORE_RESULT messages, in order and not
- * interleaved with another result. A long read runs in steps (common/kv/read_scheduler.h) and is
- * dropped without a response at its deadline.
- */
+/* STORE_READ: performs any other read. The response is STORE_RESULT. */
 struct ms_store_read {
-    uint64_t request;
+    uint64_t request; /* never 0 */
     raft_index index;
     uint64_t deadline_ns; /* CLOCK_BOOTTIME; 0 means no deadline */
+    uint32_t kind;        /* enum ms_store_read_kind; selects the union member */
+    uint32_t pad;
+    union {
+        struct {
+            uint64_t page_bytes; /* get.page_bytes of a range, which the payload does not encode */
+        } op;
+        struct {
+            uint64_t from_revision;
+            uint32_t from_sub;
+            uint32_t key_bytes;
+            uint32_t prev_kv; /* 1 to include each key's previous version */
+            uint32_t pad;
+        } events;
+        struct ms_lease_read leases;
+    };
 };
 
 struct ms_store_result {
     uint64_t request;
-    uint32_t code;       /* enum ms_result_code; STORE_READ has a body only with MS_RESULT_OK */
-    uint32_t body_bytes; /* total length of the result body */
-    uint32_t offset;     /* offset of this payload within the result body */
-    uint32_t is_busy; /* nonzero if too many long reads are queued; code and body are then unset */
-};
-
-/*
- * STORE_EVENTS: requests a page of events for a key range, starting at a position in history, once
- * index is applied. The payload is the range's key followed by its end. The page
- * (common/kv/events_page.h) is returned in STORE_RESULT messages, even if the code is
- * MS_RESULT_COMPACTED.
- */
-struct ms_store_events {
-    uint64_t request;
-    raft_index index;
-    uint64_t from_revision;
-    uint32_t from_sub;
-    uint32_t key_bytes;
-    uint32_t prev_kv; /* 1 to include each key's previous version */
-    uint32_t pad;
+    uint32_t code; /* enum ms_result_code */
+    /* 1 if storaged has too many long reads or is out of memory; code and payload are then unset */
+    uint32_t is_busy;
 };
 
 /*

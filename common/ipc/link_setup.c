@@ -175,7 +175,9 @@ void ms_link_fini(struct ms_link *link)
 {
     ms_ring_detach(&link->in);
     ms_ring_detach(&link->out);
-    ms_reassembly_fini(&link->incoming);
+    for (size_t i = 0; i < MS_LINK_TYPES_MAX; i++) {
+        ms_reassembly_fini(&link->transfers[i].incoming);
+    }
     close_all(&link->doorbell_fd, 1);
     close_all(&link->peer_fd, 1);
 }

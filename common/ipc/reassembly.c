@@ -44,10 +44,13 @@ int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uin
         offset > MS_REASSEMBLY_BYTES_MAX || len_bytes > MS_REASSEMBLY_BYTES_MAX - offset) {
         return MS_EPROTO;
     }
-    rc = reserve(reassembly, offset + len_bytes);
+    rc = offset > 0 && reassembly->data == NULL ? MS_ENOMEM
+                                                : reserve(reassembly, offset + len_bytes);
     if (rc == MS_OK) {
         memcpy(reassembly->data + offset, bytes, len_bytes);
-        reassembly->used_bytes = offset + len_bytes;
+    } else {
+        ms_reassembly_fini(reassembly);
     }
+    reassembly->used_bytes = offset + len_bytes;
     return rc;
 }

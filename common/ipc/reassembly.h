@@ -8,16 +8,14 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/kv/result_code.h"
 
-/*
- * Maximum size of a reassembled payload. It exceeds the largest possible client request or peer
- * message.
- */
-#define MS_REASSEMBLY_BYTES_MAX ((size_t)80 << 20)
+/* Maximum size of a reassembled payload. The largest payload is the result of a read. */
+#define MS_REASSEMBLY_BYTES_MAX ((size_t)MS_READ_BODY_MAX)
 
 /* A partly received payload. A zeroed struct is empty. */
 struct ms_reassembly {
-    uint8_t *data; /* owned */
+    uint8_t *data; /* owned; NULL if the payload was discarded because memory ran out */
     size_t used_bytes;
     size_t capacity_bytes;
 };
@@ -29,8 +27,9 @@ void ms_reassembly_fini(struct ms_reassembly *reassembly);
  * Appends a part at offset. A part at offset 0 starts a new payload and discards any incomplete
  * one.
  *
- * Returns MS_EPROTO if the part is empty, is not contiguous, or exceeds MS_REASSEMBLY_BYTES_MAX.
- * May also return MS_ENOMEM. The state is unchanged on error.
+ * Returns MS_EPROTO, without changing the state, if the part is empty, is not contiguous, or
+ * exceeds MS_REASSEMBLY_BYTES_MAX. Returns MS_ENOMEM if memory ran out for this part or an earlier
+ * one. The payload is then discarded, but its remaining parts are still accepted.
  */
 int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
                       size_t len_bytes);

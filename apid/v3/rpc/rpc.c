@@ -236,13 +236,6 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
     rpc_operate(rpc, false, next);
 }
 
-void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next)
-{
-    read(rpc,
-         &(struct store_read_request){.op = &rpc->op, .serializable = true, .visitor = visitor},
-         next);
-}
-
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
 {
     read(rpc, &(struct store_read_request){.leases = &rpc->lease_read}, next);

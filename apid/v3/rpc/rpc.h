@@ -102,12 +102,6 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
-/*
- * Passes each key in the range rpc->op to `visitor`, using a serializable read. The visitor's `ctx`
- * is the call.
- */
-void rpc_visit(struct rpc *rpc, const struct store_visitor *visitor, rpc_next *next);
-
 /* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
 

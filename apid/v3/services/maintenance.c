@@ -160,16 +160,14 @@ void v3_maintenance_status(struct rpc *rpc)
 
 /* ---- hashes ------------------------------------------------------------------------------ */
 
-/* Keys are hashed in pages of about this size, so that other requests can run in between. */
+/* Keys are hashed in pages with these limits, so that other requests can run in between. */
 #define HASH_PAGE_BYTES ((size_t)2 << 20)
+#define HASH_PAGE_KEYS  32768
 
 struct hashing {
     uint64_t sum; /* Running hash. Each item is hashed with the previous value as the seed. */
-    /* Value of `sum` at the start of the current page, used if the page restarts. */
-    uint64_t sum_before;
-    size_t page_bytes;
     size_t next_bytes;
-    uint8_t next[MS_KEY_BYTES_MAX]; /* First key of the next page. */
+    uint8_t next[MS_RANGE_END_BYTES_MAX]; /* Start of the next page. */
 };
 
 static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
@@ -177,31 +175,9 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
     const uint64_t numbers[] = {kv->key_bytes,    kv->value_bytes, kv->create_revision,
                                 kv->mod_revision, kv->version,     kv->lease};
 
-    hashing->page_bytes += sizeof(numbers) + kv->key_bytes + kv->value_bytes;
     hashing->sum = XXH3_64bits_withSeed(numbers, sizeof(numbers), hashing->sum);
     hashing->sum = XXH3_64bits_withSeed(kv->key, kv->key_bytes, hashing->sum);
     hashing->sum = XXH3_64bits_withSeed(kv->value, kv->value_bytes, hashing->sum);
-}
-
-static void begin_hash_page(void *ctx)
-{
-    struct hashing *hashing = ((struct rpc *)ctx)->state;
-
-    hashing->sum = hashing->sum_before;
-    hashing->page_bytes = 0;
-}
-
-static bool hash_key(void *ctx, const struct ms_kv *kv)
-{
-    struct hashing *hashing = ((struct rpc *)ctx)->state;
-
-    if (hashing->page_bytes >= HASH_PAGE_BYTES) {
-        memcpy(hashing->next, kv->key, kv->key_bytes);
-        hashing->next_bytes = kv->key_bytes;
-        return false;
-    }
-    add_to_hash(hashing, kv);
-    return true;
 }
 
 static void on_hash_page(struct rpc *rpc, const struct store_result *result);
@@ -209,24 +185,33 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result);
 static void read_hash_page(struct rpc *rpc)
 {
     static const uint8_t open_end;
-    static const struct store_visitor visitor = {.begin = begin_hash_page, .visit = hash_key};
     struct hashing *hashing = rpc->state;
 
     if (!rpc->has_client_deadline) {
         /* The node's request timeout applies to each page, not to the entire hash. */
         rpc->started = ms_clock_now();
     }
-    hashing->sum_before = hashing->sum;
+    rpc->op.get.page_bytes = HASH_PAGE_BYTES;
+    rpc->op.get.limit = HASH_PAGE_KEYS;
     rpc->op.range = (struct ms_key_range){
         .key = hashing->next, .key_bytes = hashing->next_bytes, .end = &open_end, .end_bytes = 1};
-    rpc_visit(rpc, &visitor, on_hash_page);
+    rpc_operate(rpc, true, on_hash_page);
 }
 
 static void on_hash_page(struct rpc *rpc, const struct store_result *result)
 {
     const bool has_more = (result->op->flags & MS_OP_RESULT_MORE) != 0;
-    const struct hashing *hashing = rpc->state;
+    struct hashing *hashing = rpc->state;
+    struct ms_kv_list kvs = result->op->kvs;
+    struct ms_kv kv;
 
+    while (ms_kv_list_next(&kvs, &kv)) {
+        add_to_hash(hashing, &kv);
+        /* Appending a zero byte gives the smallest key that sorts after this one. */
+        memcpy(hashing->next, kv.key, kv.key_bytes);
+        hashing->next[kv.key_bytes] = 0;
+        hashing->next_bytes = kv.key_bytes + 1;
+    }
     if (rpc->op.get.revision == 0) {
         /* Read all later pages at the same revision. */
         rpc->op.get.revision = result->op->revision;

@@ -3,6 +3,8 @@
  */
 #include "apid/store/private.h"
 
+#include "apid/rest/list.h"
+#include "common/le.h"
 #include "tests/unit/apid/api_fixture.h"
 
 #define FLOOR 5
@@ -67,67 +69,61 @@ static void respond_get(uint64_t request, int status, const char *value, uint64_
     ms_link_flush(&fixture.storaged);
 }
 
-struct bounds {
-    struct ms_store_list list;
-    char from[64];
-    char to[64];
+struct listing {
+    struct ms_store_read read;
+    struct ms_op op; /* points into data */
+    uint8_t data[512];
 };
 
-static void expect_list(struct bounds *out)
+/* Receives the next STORE_READ, which must be a range read. */
+static void expect_list(struct listing *out)
 {
-    struct ms_ipc_message message = fixture_message(&fixture.storaged, MS_IPC_STORE_LIST);
+    static struct ms_op_tree tree;
+    struct ms_ipc_message message = fixture_message(&fixture.storaged, MS_IPC_STORE_READ);
 
-    memset(out, 0, sizeof(*out));
-    memcpy(&out->list, message.body, sizeof(out->list));
-    cr_assert_eq(message.payload_bytes, out->list.from_bytes + out->list.to_bytes);
-    memcpy(out->from, message.payload, out->list.from_bytes);
-    memcpy(out->to, message.payload + out->list.from_bytes, out->list.to_bytes);
+    memcpy(&out->read, message.body, sizeof(out->read));
+    cr_assert_eq(out->read.kind, MS_STORE_READ_OP);
+    cr_assert_leq(message.payload_bytes, sizeof(out->data));
+    memcpy(out->data, message.payload, message.payload_bytes);
+    cr_assert_eq(ms_op_decode(out->data, message.payload_bytes, &tree), MS_OK);
+    out->op = tree.ops[0];
+    cr_assert_eq(out->op.kind, MS_OP_RANGE);
+    cr_assert_eq(ms_op_check(&out->op), MS_RESULT_OK);
     ms_link_release(&fixture.storaged);
 }
 
-/* Sends a STORE_KEYS page with one key, "/<letter>", for each letter. The values are empty. */
-static void respond_list(uint64_t request, uint64_t revision, const char *letters, const char *next)
+/* Returns a range result with one key, "/<letter>", for each letter. Each has the same value. */
+static struct ms_result_writer encode_list(const char *letters, const char *value, unsigned flags)
 {
-    const size_t entry_bytes = sizeof(struct ms_store_key) + 8;
-    size_t count = strlen(letters);
-    struct ms_store_keys *header;
-    uint8_t *dst;
-    void *body;
-    void *payload;
+    struct ms_result_writer body = {.limit = MS_READ_BODY_MAX};
+    const size_t count = strlen(letters);
+    size_t at = 0;
 
-    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS,
-                               count * entry_bytes + strlen(next), &body, &payload),
-                 MS_OK);
-    header = body;
-    *header = (struct ms_store_keys){.request = request,
-                                     .revision = revision,
-                                     .count = (uint32_t)count,
-                                     .next_bytes = (uint32_t)strlen(next)};
-    dst = payload;
+    cr_assert_eq(ms_result_begin(&body, MS_OP_RANGE, &at), MS_OK);
     for (size_t i = 0; i < count; i++) {
-        const struct ms_store_key key = {.key_bytes = 2, .mod_revision = revision, .version = 1};
+        const uint8_t key[] = {'/', (uint8_t)letters[i]};
+        const struct ms_kv kv = {.key = key,
+                                 .key_bytes = sizeof(key),
+                                 .value = (const uint8_t *)value,
+                                 .value_bytes = strlen(value),
+                                 .mod_revision = 9,
+                                 .version = 1};
 
-        memset(dst, 0, entry_bytes);
-        memcpy(dst, &key, sizeof(key));
-        dst[sizeof(key)] = '/';
-        dst[sizeof(key) + 1] = (uint8_t)letters[i];
-        dst += entry_bytes;
+        cr_assert_eq(ms_result_kv(&body, &kv), MS_OK);
     }
-    memcpy(dst, next, strlen(next));
-    ms_link_commit(&fixture.storaged);
-    ms_link_flush(&fixture.storaged);
+    ms_result_end(
+        &body, at,
+        &(struct ms_result_summary){.flags = flags, .revision = 9, .keys = count, .count = count});
+    return body;
 }
 
-static void reject_list(uint64_t request, int status)
+static void respond_list(const struct listing *listing, const char *letters, const char *value,
+                         unsigned flags)
 {
-    const struct ms_store_keys keys = {.request = request, .status = status};
-    void *body;
-    void *payload;
+    struct ms_result_writer body = encode_list(letters, value, flags);
 
-    cr_assert_eq(ms_link_begin(&fixture.storaged, MS_IPC_STORE_KEYS, 0, &body, &payload), MS_OK);
-    memcpy(body, &keys, sizeof(keys));
-    ms_link_commit(&fixture.storaged);
-    ms_link_flush(&fixture.storaged);
+    fixture_send_result(listing->read.request, MS_RESULT_OK, body.data, body.used);
+    ms_result_writer_fini(&body);
 }
 
 Test(remote, get_takes_one_round_trip)
@@ -246,7 +242,7 @@ Test(remote, reads_survive_a_storaged_restart)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
     struct ms_store_get get;
-    struct bounds bounds;
+    struct listing listing;
     int first;
     int second;
     int third;
@@ -255,9 +251,7 @@ Test(remote, reads_survive_a_storaged_restart)
     first = start_get("/a");
     expect_get("/a", 0, &get);
     second = start_get("/?prefix=true");
-    expect_list(&bounds);
-    respond_list(bounds.list.request, 9, "ab", "/b");
-    expect_list(&bounds);
+    expect_list(&listing);
     store_on_peer_down(fixture.apid.store, &down);
     third = start_get("/c");
     fixture_wait_for(3);
@@ -273,149 +267,93 @@ Test(remote, reads_survive_a_storaged_restart)
     expect_get("/a", 0, &get);
     cr_assert_eq(get.index, FLOOR + 2);
     respond_get(get.request, MS_OK, "A", 2);
-    expect_list(&bounds);
-    cr_assert_str_eq(bounds.from, "/", "the listing must restart from the beginning");
-    cr_assert_eq(bounds.list.revision, 0);
-    respond_list(bounds.list.request, 7, "x", "");
+    expect_list(&listing);
+    cr_assert_eq(listing.read.index, FLOOR + 2);
+    cr_assert_eq(listing.op.get.revision, 0);
+    respond_list(&listing, "x", "", 0);
     expect_get("/c", 0, &get);
     respond_get(get.request, MS_OK, "C", 2);
     fixture_expect_part(fixture_receive(first, false), "\r\n\r\nA");
     fixture_expect_part(fixture_receive(second, false), "\"/x\"");
     fixture_expect_part(fixture_receive(third, false), "\r\n\r\nC");
-    cr_assert_eq(fixture.apid.store->paged_count, 0);
+    cr_assert_eq(fixture.apid.store->remote.count, 0);
     (void)close(first);
     (void)close(second);
     (void)close(third);
 }
 
-Test(remote, listing_is_assembled_from_pages_at_one_revision)
+Test(remote, listing_is_one_page_of_a_range)
 {
-    struct bounds bounds;
+    struct listing listing;
     const char *response;
     int fd;
 
     start(1000);
     fd = start_get("/?prefix=true&limit=5&after=/A");
-    expect_list(&bounds);
-    cr_assert_eq(bounds.list.from_bytes, 3);
-    cr_assert_arr_eq(bounds.from, "/A", 3, "the start key must be the successor of /A");
-    cr_assert_eq(bounds.list.after, 0);
-    cr_assert_str_eq(bounds.to, "0", "the end key must follow all keys with the prefix");
-    cr_assert_eq(bounds.list.limit, 6);
-    cr_assert_eq(bounds.list.index, FLOOR);
-    respond_list(bounds.list.request, 33, "bc", "/c");
-    expect_list(&bounds);
-    cr_assert_str_eq(bounds.from, "/c");
-    cr_assert_eq(bounds.list.revision, 33);
-    cr_assert_eq(bounds.list.limit, 4);
-    /* an empty page with only a continuation key */
-    respond_list(bounds.list.request, 33, "", "/f");
-    expect_list(&bounds);
-    cr_assert_str_eq(bounds.from, "/f");
-    respond_list(bounds.list.request, 33, "ghij", "/j");
+    expect_list(&listing);
+    cr_assert_eq(listing.op.range.key_bytes, 3);
+    cr_assert_arr_eq(listing.op.range.key, "/A", 3, "the start key must be the successor of /A");
+    cr_assert_eq(listing.op.range.end_bytes, 1);
+    cr_assert_eq(listing.op.range.end[0], '0', "the end key must follow all keys with the prefix");
+    cr_assert_eq(listing.op.get.limit, 5);
+    cr_assert_eq(listing.read.op.page_bytes, LIST_BYTES_MAX);
+    cr_assert_eq(listing.read.index, FLOOR);
+    respond_list(&listing, "bcghi", "", MS_OP_RESULT_MORE);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 200");
     fixture_expect_part(response, "x-metastore-more: true");
     fixture_expect_part(response, "\"/b\"");
     fixture_expect_part(response, "\"/i\"");
-    cr_assert_null(strstr(response, "\"/j\""));
     (void)close(fd);
 }
 
 Test(remote, a_listing_may_be_empty)
 {
-    struct bounds bounds;
-    int fd;
-
-    start(1000);
-    fd = start_get("/?prefix=true");
-    expect_list(&bounds);
-    respond_list(bounds.list.request, 33, "", "");
-    fixture_expect_part(fixture_receive(fd, false), "\r\n\r\n[]\n");
-    (void)close(fd);
-}
-
-Test(remote, listing_restarts_when_its_revision_is_compacted)
-{
-    struct bounds bounds;
+    struct listing listing;
     const char *response;
     int fd;
 
     start(1000);
     fd = start_get("/?prefix=true");
-    expect_list(&bounds);
-    respond_list(bounds.list.request, 33, "bc", "/c");
-    expect_list(&bounds);
-    reject_list(bounds.list.request, MS_ECOMPACTED);
-    expect_list(&bounds);
-    cr_assert_eq(bounds.list.revision, 0);
-    cr_assert_str_eq(bounds.from, "/");
-    respond_list(bounds.list.request, 50, "z", "");
+    expect_list(&listing);
+    respond_list(&listing, "", "", 0);
     response = fixture_receive(fd, false);
-    fixture_expect_part(response, "\"/z\"");
-    cr_assert_null(strstr(response, "\"/b\""));
+    fixture_expect_part(response, "\r\n\r\n[]\n");
+    cr_assert_null(strstr(response, "x-metastore-more"));
     (void)close(fd);
 }
 
-Test(remote, value_too_large_for_a_page_is_fetched_separately)
+Test(remote, listing_may_hold_values_larger_than_the_ring)
 {
-    struct ms_store_keys keys = {.revision = 33, .next_bytes = 2, .status = MS_ERANGE};
-    struct ms_store_get get;
-    struct bounds bounds;
+    static char value[FIXTURE_RING_BYTES + 1];
+    struct listing listing;
     const char *response;
     int fd;
 
+    memset(value, 'v', sizeof(value) - 1);
     start(1000);
     fd = start_get("/?prefix=true");
-    expect_list(&bounds);
-    respond_list(bounds.list.request, 33, "b", "/b");
-    expect_list(&bounds);
-    keys.request = bounds.list.request;
-    cr_assert_eq(
-        ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, (const uint8_t *)"/c", 2),
-        MS_OK);
-    ms_link_flush(&fixture.storaged);
-    expect_get("/c", 33, &get);
-    respond_get(get.request, MS_OK, "long", 17);
-    expect_list(&bounds);
-    cr_assert_str_eq(bounds.from, "/c");
-    cr_assert_eq(bounds.list.revision, 33);
-    respond_list(bounds.list.request, 33, "d", "");
+    expect_list(&listing);
+    respond_list(&listing, "bc", value, 0);
     response = fixture_receive(fd, false);
     fixture_expect_part(response, "\"/b\"");
-    fixture_expect_part(response, "{\"key\":\"/c\",\"value\":\"bG9uZw==\"");
-    fixture_expect_part(response, "\"/d\"");
+    fixture_expect_part(response, "{\"key\":\"/c\",\"value\":\"dnZ2dnZ2");
     (void)close(fd);
 }
 
-Test(remote, concurrent_listings_are_limited)
+Test(remote, listing_fails_if_storaged_is_busy)
 {
-    struct bounds bounds[STORE_PAGED_MAX];
-    struct bounds next;
-    struct ms_store_get get;
-    int fds[STORE_PAGED_MAX + 2];
-    int other;
+    struct ms_store_result busy = {.is_busy = 1};
+    struct listing listing;
+    int fd;
 
-    start(5000);
-    for (size_t i = 0; i < STORE_PAGED_MAX + 2; i++) {
-        fds[i] = start_get("/?prefix=true");
-        if (i < STORE_PAGED_MAX) {
-            expect_list(&bounds[i]);
-        }
-        fixture_wait_for(i + 1);
-    }
-    other = start_get("/a");
-    expect_get("/a", 0, &get); /* the waiting listings were not sent before this request */
-    respond_get(get.request, MS_OK, "v", 2);
-    fixture_expect_start(fixture_receive(other, false), "HTTP/1.1 200");
-    respond_list(bounds[3].list.request, 9, "a", "");
-    fixture_expect_start(fixture_receive(fds[3], false), "HTTP/1.1 200");
-    expect_list(&next);
-    cr_assert_eq(fixture.apid.store->paged_count, STORE_PAGED_MAX);
-    for (size_t i = 0; i < STORE_PAGED_MAX + 2; i++) {
-        (void)close(fds[i]);
-    }
-    (void)close(other);
+    start(1000);
+    fd = start_get("/?prefix=true");
+    expect_list(&listing);
+    busy.request = listing.read.request;
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &busy, sizeof(busy), NULL, 0);
+    fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 503");
+    (void)close(fd);
 }
 
 Test(remote, reads_wait_for_ring_space)
@@ -446,7 +384,7 @@ Test(remote, reads_wait_for_ring_space)
 Test(remote, a_deadline_ends_the_wait)
 {
     struct ms_store_get get;
-    struct bounds bounds;
+    struct listing listing;
     int fd;
 
     start(50);
@@ -455,101 +393,78 @@ Test(remote, a_deadline_ends_the_wait)
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
     respond_get(get.request, MS_OK, "late", 2);
     fixture_send(fd, "GET /?prefix=true HTTP/1.1\r\nHost: x\r\n\r\n");
-    expect_list(&bounds);
-    respond_list(bounds.list.request, 33, "bc", "/c");
-    expect_list(&bounds);
+    expect_list(&listing);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 504");
-    respond_list(bounds.list.request, 33, "d", "");
+    respond_list(&listing, "d", "", 0);
     fixture_run_once();
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
-    cr_assert_eq(fixture.apid.store->paged_count, 0);
+    cr_assert_eq(fixture.apid.store->remote.count, 0);
     (void)close(fd);
 }
 
 /* ---- protocol violations ------------------------------------------------------------------- */
 
-/* Starts a listing and delivers the given page to it. Returns true if the page was accepted. */
-static bool page_is_accepted(struct ms_store_keys keys, const void *payload, size_t payload_bytes)
+Test(remote, malformed_results_are_rejected)
 {
-    struct bounds bounds;
-    bool accepted;
+    /* Each row overwrites one 32-bit field of a valid result (common/kv/result.h). */
+    static const struct {
+        size_t offset;
+        uint32_t value;
+    } rows[] = {
+        {24, 2}, /* the key count is too high */
+        {24, UINT32_MAX},
+        {24, 0},                    /* bytes follow the last key */
+        {32, MS_KEY_BYTES_MAX + 1}, /* the key is too long */
+        {36, UINT32_MAX},           /* the value is longer than the result */
+    };
+    static const uint32_t codes[] = {MS_RESULT_LEASE_NOT_FOUND, MS_RESULT_COMPACTED,
+                                     MS_RESULT_FUTURE_REVISION};
+    struct ms_store_result result = {.code = MS_RESULT_OK};
+    struct listing listing;
     int fd;
 
     start(1000);
     fd = start_get("/?prefix=true");
-    expect_list(&bounds);
-    keys.request = bounds.list.request;
-    accepted = remote_on_keys(fixture.apid.store, &keys, payload, payload_bytes);
+    expect_list(&listing);
+    result.request = listing.read.request;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct ms_result_writer body = encode_list("a", "value", 0);
+
+        cr_assert_not(remote_on_result(fixture.apid.store, &result, body.data, body.used - 1));
+        ms_le_put_u32(body.data + rows[i].offset, rows[i].value);
+        cr_assert_not(remote_on_result(fixture.apid.store, &result, body.data, body.used), "%zu",
+                      i);
+        ms_result_writer_fini(&body);
+    }
+    /* None of these codes is possible for a range read that names no revision. */
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        result.code = codes[i];
+        cr_assert_not(remote_on_result(fixture.apid.store, &result, NULL, 0), "%zu", i);
+    }
     (void)close(fd);
-    return accepted;
-}
-
-Test(remote, truncated_page_is_rejected)
-{
-    const struct ms_store_key key = {.key_bytes = 2, .value_bytes = 2};
-
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
-}
-
-Test(remote, page_with_wrong_entry_count_is_rejected)
-{
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = UINT32_MAX}, "", 0));
-}
-
-Test(remote, an_entry_with_an_invalid_key_is_rejected)
-{
-    static struct {
-        struct ms_store_key key;
-        uint8_t data[16384];
-    } entry = {.key = {.key_bytes = MS_KEY_BYTES_MAX + 1}};
-
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &entry, sizeof(entry)));
-}
-
-Test(remote, an_entry_of_invalid_length_is_rejected)
-{
-    const struct ms_store_key key = {.key_bytes = 1, .value_bytes = UINT32_MAX};
-
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.count = 1}, &key, sizeof(key)));
-}
-
-Test(remote, page_with_trailing_bytes_is_rejected)
-{
-    cr_assert_not(
-        page_is_accepted((struct ms_store_keys){.revision = 4, .next_bytes = 1}, "ab", 2));
-}
-
-Test(remote, an_invalid_status_is_rejected)
-{
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ENOENT}, "", 0));
-}
-
-Test(remote, compacted_status_without_a_revision_is_rejected)
-{
-    cr_assert_not(page_is_accepted((struct ms_store_keys){.status = MS_ECOMPACTED}, "", 0));
 }
 
 Test(remote, response_of_the_wrong_type_is_rejected)
 {
-    struct ms_store_keys keys = {.count = 0};
+    struct ms_store_result result = {.is_busy = 1};
     struct ms_store_value value = {.status = MS_OK};
     struct ms_store_get get;
-    struct bounds bounds;
+    struct listing listing;
     int fd;
 
     start(1000);
     fd = start_get("/a");
     expect_get("/a", 0, &get);
-    keys.request = get.request;
-    cr_assert_not(remote_on_keys(fixture.apid.store, &keys, NULL, 0));
+    result.request = get.request;
+    cr_assert_not(remote_on_result(fixture.apid.store, &result, NULL, 0));
     value.request = get.request;
     value.status = MS_EIO;
     cr_assert_not(remote_on_value(fixture.apid.store, &value, NULL, 0));
     respond_get(get.request, MS_OK, "v", 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     fixture_send(fd, "GET /?prefix=true HTTP/1.1\r\nHost: x\r\n\r\n");
-    expect_list(&bounds);
-    value.request = bounds.list.request;
+    expect_list(&listing);
+    value.request = listing.read.request;
     cr_assert_not(remote_on_value(fixture.apid.store, &value, NULL, 0));
     (void)close(fd);
 }

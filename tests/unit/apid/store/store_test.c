@@ -14,9 +14,7 @@ struct outcome {
     uint32_t code;
     uint64_t revision;
     struct ms_op_result op;
-    char first[64];  /* the value of the first returned key */
-    char letters[8]; /* the last character of each visited key */
-    unsigned begun;
+    char first[64]; /* the value of the first returned key */
     uint64_t ttl_s;
     struct store_call *cancels; /* a call to cancel from the done callback, or NULL */
 };
@@ -92,8 +90,7 @@ static struct ms_op_id expect_op(struct ms_op_tree *tree, uint8_t data[512])
 
 static void send_apply_result(struct ms_op_id id, const uint8_t *body, size_t body_bytes)
 {
-    const struct ms_apply_result result = {
-        .id = id, .revision = 7, .code = MS_RESULT_OK, .body_bytes = (uint32_t)body_bytes};
+    const struct ms_apply_result result = {.id = id, .revision = 7, .code = MS_RESULT_OK};
 
     fixture_send_ipc(&fixture.storaged, MS_IPC_APPLY_RESULT, &result, sizeof(result), body,
                      body_bytes);
@@ -150,7 +147,7 @@ Test(store, malformed_result_is_rejected)
 {
     static struct ms_op_tree tree;
     const struct ms_op op = {.kind = MS_OP_DELETE_RANGE, .range = key_of("/a")};
-    struct ms_apply_result result = {.code = MS_RESULT_OK, .body_bytes = 8};
+    struct ms_apply_result result = {.code = MS_RESULT_OK};
     struct outcome outcome = {.count = 0};
     struct store_proposal proposal = {.command.kind = MS_COMMAND_OP, .op = &op};
     uint8_t data[512];
@@ -159,7 +156,8 @@ Test(store, malformed_result_is_rejected)
     proposal.call = call_for(&outcome, 5000);
     store_propose(fixture.apid.store, &proposal);
     result.id = expect_op(&tree, data);
-    cr_assert_not(proposals_on_applied(fixture.apid.store, &result, (const uint8_t *)"nonsense"));
+    cr_assert_not(
+        proposals_on_applied(fixture.apid.store, &result, (const uint8_t *)"nonsense", 8));
     cr_assert_eq(outcome.count, 0);
     store_cancel(&proposal.call);
 }
@@ -238,26 +236,28 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
     memcpy(data, message.payload, message.payload_bytes);
     cr_assert_eq(ms_op_decode(data, message.payload_bytes, tree), MS_OK);
     cr_assert_eq(read.index, 5);
+    cr_assert_eq(read.kind, MS_STORE_READ_OP);
     ms_link_release(&fixture.storaged);
     return read.request;
 }
 
-/* Sends len_bytes of body, starting at offset, as one STORE_RESULT. */
-static void send_read_result(uint64_t request, const struct ms_result_writer *body, size_t offset,
-                             size_t len_bytes)
+/* Sends the parts of a long STORE_RESULT that fit in the ring, and lets apid receive them. */
+static void send_first_parts(uint64_t request, const struct ms_result_writer *body)
 {
-    const struct ms_store_result header = {.request = request,
-                                           .code = MS_RESULT_OK,
-                                           .body_bytes = (uint32_t)body->used,
-                                           .offset = (uint32_t)offset};
+    const struct ms_store_result result = {.request = request, .code = MS_RESULT_OK};
+    const struct ms_link_chunk chunk = {body->data, body->used};
+    const struct ms_link_payload payload = {.chunks = &chunk, .count = 1, .id = {request}};
 
-    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_RESULT, &header, sizeof(header),
-                     body->data + offset, len_bytes);
+    cr_assert_eq(ms_link_send_long(&fixture.storaged, MS_IPC_STORE_RESULT, &result, &payload),
+                 MS_EAGAIN);
+    ms_link_flush(&fixture.storaged);
+    fixture_run_once();
 }
 
-/* Writes a range result with the keys /b and /a. */
+/* Writes a range result with the keys /b and /a. It is larger than the ring. */
 static void write_range(struct ms_result_writer *writer)
 {
+    static const uint8_t long_value[3 * FIXTURE_RING_BYTES];
     struct ms_kv kv = {.key_bytes = 2, .value = (const uint8_t *)"value", .value_bytes = 5};
     size_t at = 0;
 
@@ -266,29 +266,14 @@ static void write_range(struct ms_result_writer *writer)
     kv.key = (const uint8_t *)"/b";
     cr_assert_eq(ms_result_kv(writer, &kv), MS_OK);
     kv.key = (const uint8_t *)"/a";
+    kv.value = long_value;
+    kv.value_bytes = sizeof(long_value);
     cr_assert_eq(ms_result_kv(writer, &kv), MS_OK);
     ms_result_end(writer, at, &(struct ms_result_summary){.revision = 7, .keys = 2, .count = 2});
 }
 
-static void begin(void *ctx)
-{
-    struct outcome *outcome = ctx;
-
-    outcome->begun++;
-    memset(outcome->letters, 0, sizeof(outcome->letters));
-}
-
-static bool visit(void *ctx, const struct ms_kv *kv)
-{
-    char *letters = ((struct outcome *)ctx)->letters;
-
-    letters[strlen(letters)] = (char)kv->key[kv->key_bytes - 1];
-    return true;
-}
-
 Test(store, storaged_serves_any_read_only_operation)
 {
-    static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     static struct ms_op_tree tree;
     struct ms_op op = range_of("/", "0");
     struct ms_result_writer body = {.limit = 0};
@@ -305,20 +290,52 @@ Test(store, storaged_serves_any_read_only_operation)
     request = expect_read(&tree, data);
     cr_assert_eq(tree.ops[0].get.order, MS_ORDER_DESCEND);
     write_range(&body);
-    send_read_result(request, &body, 0, 50);
-    send_read_result(request, &body, 50, body.used - 50);
+    fixture_send_result(request, MS_RESULT_OK, body.data, body.used);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.op.keys, 2);
     cr_assert_eq(outcome.revision, 7);
     cr_assert_str_eq(outcome.first, "value");
+    ms_result_writer_fini(&body);
+}
 
-    req = (struct store_read_request){
-        .call = call_for(&outcome, 5000), .op = &op, .visitor = &visitor};
-    store_read(fixture.apid.store, &req);
-    send_read_result(expect_read(&tree, data), &body, 0, body.used);
+/* apid's own lack of memory must not be reported as a protocol violation by storaged. */
+Test(store, running_out_of_memory_fails_only_the_read)
+{
+    static struct ms_op_tree tree;
+    const struct ms_op op = range_of("/", "0");
+    struct ms_result_writer body = {.limit = 0};
+    struct outcome outcome = {.count = 0};
+    struct store_read_request req = {.op = &op};
+    struct ms_reassembly *incoming;
+    struct store *store;
+    uint8_t data[512];
+    uint64_t request;
+
+    start_with_rocksdb();
+    store = fixture.apid.store;
+    write_range(&body);
+    req.call = call_for(&outcome, 5000);
+    store_read(store, &req);
+    request = expect_read(&tree, data);
+    send_first_parts(request, &body);
+    /* Leave the reassembly buffer as a failed allocation does. */
+    incoming = &store->storaged.link.transfers[MS_IPC_STORE_RESULT & 0xff].incoming;
+    free(incoming->data);
+    *incoming = (struct ms_reassembly){.used_bytes = incoming->used_bytes};
+    fixture_send_result(request, MS_RESULT_OK, body.data, body.used);
+    wait_for(&outcome, 1);
+    cr_assert_eq(outcome.status, STORE_BUSY);
+
+    store->payload_copy.limit = 0; /* a short result cannot be copied out of the ring */
+    store_read(store, &req);
+    fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, 100);
     wait_for(&outcome, 2);
-    cr_assert_eq(outcome.begun, 1);
-    cr_assert_str_eq(outcome.letters, "ba");
+    cr_assert_eq(outcome.status, STORE_BUSY);
+
+    store_read(store, &req);
+    fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, body.used);
+    wait_for(&outcome, 3);
+    cr_assert_eq(outcome.op.keys, 2);
     ms_result_writer_fini(&body);
 }
 
@@ -337,13 +354,12 @@ Test(store, read_survives_a_storaged_restart_mid_result)
     req.call = call_for(&outcome, 5000);
     store_read(fixture.apid.store, &req);
     write_range(&body);
-    send_read_result(expect_read(&tree, data), &body, 0, 50);
-    fixture_run_once();
+    send_first_parts(expect_read(&tree, data), &body);
     store_on_peer_down(fixture.apid.store, &down);
     fixture_link_storaged();
     cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_OPENED, &opened), MS_OK);
     ms_link_flush(&fixture.storaged);
-    send_read_result(expect_read(&tree, data), &body, 0, body.used);
+    fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, body.used);
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.op.keys, 2);
     ms_result_writer_fini(&body);
@@ -355,10 +371,10 @@ Test(store, read_survives_a_storaged_restart_mid_result)
  */
 Test(store, explicit_compacted_revision_is_reported)
 {
-    static const struct store_visitor visitor = {.begin = begin, .visit = visit};
     struct ms_op ops[] = {range_of("/a", ""), range_of("/", "0")};
     struct ms_store_value value = {.status = MS_ECOMPACTED};
-    struct ms_store_keys keys = {.status = MS_ECOMPACTED};
+    static struct ms_op_tree tree;
+    uint8_t data[512];
     struct outcome outcome = {.count = 0};
     struct store_read_request req = {.op = &ops[0]};
     struct ms_ipc_message message;
@@ -378,17 +394,13 @@ Test(store, explicit_compacted_revision_is_reported)
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
 
     req.op = &ops[1];
-    req.visitor = &visitor;
-    store_read(fixture.apid.store, &req);
-    message = fixture_message(&fixture.storaged, MS_IPC_STORE_LIST);
-    cr_assert_eq(((const struct ms_store_list *)(const void *)message.body)->revision, 3);
-    memcpy(&keys.request, message.body, sizeof(keys.request));
-    ms_link_release(&fixture.storaged);
     outcome.code = 0;
-    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_KEYS, &keys, sizeof(keys), NULL, 0);
+    store_read(fixture.apid.store, &req);
+    fixture_send_result(expect_read(&tree, data), MS_RESULT_COMPACTED, NULL, 0);
+    cr_assert_eq(tree.ops[0].get.revision, 3);
     wait_for(&outcome, 2);
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
-    cr_assert_eq(fixture.apid.store->paged_count, 0);
+    cr_assert_eq(fixture.apid.store->remote.count, 0);
 }
 
 /* ---- leases ---------------------------------------------------------------------------------- */
@@ -402,7 +414,7 @@ Test(store, lease_reads_pass_the_read_barrier)
     struct outcome outcome = {.count = 0};
     struct store_read_request req = {.leases = &leases};
     struct ms_read_ready ready = {.index = MEMORY_APPLIED};
-    struct ms_lease_read lease_request;
+    struct ms_store_read lease_request;
 
     memory_create();
     memory_close_writer();
@@ -419,10 +431,11 @@ Test(store, lease_reads_pass_the_read_barrier)
         ms_link_release(&fixture.raftd);
         cr_assert_eq(ms_link_send(&fixture.raftd, MS_IPC_READ_READY, &ready), MS_OK);
         ms_link_flush(&fixture.raftd);
-        message = fixture_message(&fixture.storaged, MS_IPC_LEASE_READ);
+        message = fixture_message(&fixture.storaged, MS_IPC_STORE_READ);
         memcpy(&lease_request, message.body, sizeof(lease_request));
         ms_link_release(&fixture.storaged);
-        cr_assert_eq(lease_request.lease, 9);
+        cr_assert_eq(lease_request.kind, MS_STORE_READ_LEASES);
+        cr_assert_eq(lease_request.leases.lease, 9);
         cr_assert_eq(lease_request.index, MEMORY_APPLIED);
         if (i == 0) { /* after a storaged restart, the read passes the barrier again */
             store_on_peer_down(fixture.apid.store, &down);
@@ -430,8 +443,7 @@ Test(store, lease_reads_pass_the_read_barrier)
             fixture_open_store(1, 0);
         }
     }
-    info.request = lease_request.request;
-    fixture_send_ipc(&fixture.storaged, MS_IPC_LEASE_INFO, &info, sizeof(info), NULL, 0);
+    fixture_send_result(lease_request.request, MS_RESULT_OK, &info, sizeof(info));
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_OK);
     cr_assert_eq(outcome.revision, 4);

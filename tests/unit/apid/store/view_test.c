@@ -11,7 +11,7 @@ static struct {
     struct ms_op_result op;
     struct ms_kv kv; /* the first returned key; its value is copied to `text` */
     char text[4096];
-    char visited[64]; /* the last character of each visited key */
+    char letters[64]; /* the last character of each returned key */
     uint32_t code;
     unsigned count;
 } got;
@@ -26,6 +26,11 @@ static void on_done(void *ctx, const struct store_result *result)
         return;
     }
     got.op = *result->op;
+    memset(got.letters, 0, sizeof(got.letters));
+    while (ms_kv_list_next(&got.op.kvs, &got.kv)) {
+        got.letters[strlen(got.letters)] = (char)got.kv.key[got.kv.key_bytes - 1];
+    }
+    got.op = *result->op;
     if (ms_kv_list_next(&got.op.kvs, &got.kv)) {
         cr_assert_lt(got.kv.value_bytes, sizeof(got.text));
         memcpy(got.text, got.kv.value, got.kv.value_bytes);
@@ -33,10 +38,9 @@ static void on_done(void *ctx, const struct store_result *result)
     }
 }
 
-static void read_op(struct view *view, const struct ms_op *op, const struct store_visitor *visitor)
+static void read_op(struct view *view, const struct ms_op *op)
 {
-    const struct store_read_request req = {
-        .call.done = on_done, .op = op, .wants_revision = true, .visitor = visitor};
+    const struct store_read_request req = {.call.done = on_done, .op = op, .wants_revision = true};
     size_t read_bytes = 0;
 
     got.count = 0;
@@ -99,7 +103,7 @@ Test(view, a_key_comes_with_value_and_revisions)
     open_view(&view);
     cr_assert_eq(view_meta(&view, &meta), MS_OK);
     cr_assert_eq(meta.applied, MEMORY_APPLIED);
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.code, MS_RESULT_OK);
     cr_assert_eq(got.op.keys, 1);
     cr_assert_eq(got.op.revision, revision + 1, "expected the store revision");
@@ -107,10 +111,10 @@ Test(view, a_key_comes_with_value_and_revisions)
     cr_assert_eq(got.kv.value_bytes, 6);
     cr_assert_arr_eq(got.text, "va\0lue", 6);
     op.get.revision = revision + 2;
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.code, MS_RESULT_FUTURE_REVISION);
     op = range_of("/c", "");
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.code, MS_RESULT_OK);
     cr_assert_eq(got.op.keys, 0);
     view_close(&view);
@@ -131,45 +135,25 @@ Test(view, range_honors_order_limit_and_flags)
     open_view(&view);
     op.get.order = MS_ORDER_DESCEND;
     op.get.limit = 1;
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.op.keys, 2);
     cr_assert_eq(got.op.flags, MS_OP_RESULT_MORE);
     cr_assert_str_eq(got.text, "2");
     cr_assert_not(ms_kv_list_next(&got.op.kvs, &kv));
     op.flags = MS_OP_COUNT_ONLY;
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.op.keys, 2);
     cr_assert_eq(got.op.kvs.count, 0);
     op = range_of("/a", "/c");
     op.get.revision = 9;
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_eq(got.code, MS_RESULT_FUTURE_REVISION);
     view_close(&view);
     memory_remove();
 }
 
-static void begin(void *ctx)
+Test(view, range_can_be_read_in_pages)
 {
-    (void)ctx;
-    got.visited[0] = '\0';
-}
-
-static bool visit_two(void *ctx, const struct ms_kv *kv)
-{
-    size_t count = strlen(got.visited);
-
-    (void)ctx;
-    if (count == 2) {
-        return false;
-    }
-    got.visited[count] = (char)kv->key[kv->key_bytes - 1];
-    got.visited[count + 1] = '\0';
-    return true;
-}
-
-Test(view, visitor_can_stop_the_read)
-{
-    static const struct store_visitor visitor = {.begin = begin, .visit = visit_two};
     struct ms_op op = range_of("/a", "/z");
     struct view view;
     uint64_t revision = 0;
@@ -180,13 +164,15 @@ Test(view, visitor_can_stop_the_read)
     }
     memory_close_writer();
     open_view(&view);
-    read_op(&view, &op, &visitor);
-    cr_assert_str_eq(got.visited, "ab");
+    op.get.page_bytes = 6;
+    read_op(&view, &op);
+    cr_assert_str_eq(got.letters, "ab");
     cr_assert_eq(got.op.flags, MS_OP_RESULT_MORE);
     cr_assert_eq(got.op.revision, revision);
     op = range_of("/c", "/z");
-    read_op(&view, &op, &visitor);
-    cr_assert_str_eq(got.visited, "cd");
+    op.get.page_bytes = 6;
+    read_op(&view, &op);
+    cr_assert_str_eq(got.letters, "cd");
     cr_assert_eq(got.op.flags, 0);
     cr_assert_eq(got.op.keys, 2);
     view_close(&view);
@@ -214,7 +200,7 @@ Test(view, reopens_only_when_the_epoch_changes)
     (void)memory_put("/a", "second", 6);
     memory_close_writer();
     cr_assert_eq(view_open(&view, memory.directory, 2, &err), MS_OK);
-    read_op(&view, &op, NULL);
+    read_op(&view, &op);
     cr_assert_str_eq(got.text, "second");
     view_close(&view);
     memory_remove();

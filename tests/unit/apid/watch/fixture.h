@@ -9,53 +9,38 @@
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/common/kv/fake_kv_reader.h"
 
-#define PENDING   256
-#define CHUNK_MAX 2048
+#define PENDING 256
 
 static struct fake_kv_reader fake;
 
 /* Requests that wait for a future applied index. In this fixture, the index equals the revision. */
 static struct {
-    struct ms_store_events request;
+    struct ms_store_read request;
     uint8_t range[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
     size_t range_bytes;
 } pending[PENDING];
 static size_t pending_count;
 
-/* Sends apid the page of history that a request asks for, split into chunks. */
-static inline void respond(const struct ms_store_events *request, const uint8_t *range,
+/* Sends apid the page of history that a request asks for. */
+static inline void respond(const struct ms_store_read *request, const uint8_t *range,
                            size_t range_bytes)
 {
     const struct ms_kv_reader source = fake_kv_reader(&fake);
     const struct ms_events_request wanted = {
         .range = {.key = range,
-                  .key_bytes = request->key_bytes,
-                  .end = range + request->key_bytes,
-                  .end_bytes = range_bytes - request->key_bytes},
-        .from = {request->from_revision, request->from_sub},
-        .prev_kv = request->prev_kv != 0,
+                  .key_bytes = request->events.key_bytes,
+                  .end = range + request->events.key_bytes,
+                  .end_bytes = range_bytes - request->events.key_bytes},
+        .from = {request->events.from_revision, request->events.from_sub},
+        .prev_kv = request->events.prev_kv != 0,
     };
     struct ms_result_writer writer = {.limit = MS_EVENTS_BODY_MAX};
     struct ms_events_page page;
     const int rc = ms_events_page_write(&source, &wanted, &writer, &page);
-    struct ms_store_result result = {.request = request->request,
-                                     .code =
-                                         rc == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_OK,
-                                     .body_bytes = (uint32_t)writer.used};
 
     cr_assert(rc == MS_OK || rc == MS_ECOMPACTED);
-    while (result.offset < writer.used) {
-        const size_t left = writer.used - result.offset;
-        const size_t chunk = left < CHUNK_MAX ? left : CHUNK_MAX;
-
-        while (ms_link_send_payload(&fixture.storaged, MS_IPC_STORE_RESULT, &result,
-                                    writer.data + result.offset, chunk) != MS_OK) {
-            ms_link_flush(&fixture.storaged);
-            fixture_run_once();
-        }
-        result.offset += (uint32_t)chunk;
-    }
-    ms_link_flush(&fixture.storaged);
+    fixture_send_result(request->request, rc == MS_ECOMPACTED ? MS_RESULT_COMPACTED : MS_RESULT_OK,
+                        writer.data, writer.used);
     ms_result_writer_fini(&writer);
 }
 
@@ -73,9 +58,10 @@ static inline void serve(void)
         pending[i] = pending[--pending_count];
     }
     while (ms_link_receive(&fixture.storaged, &message) == MS_OK) {
-        cr_assert_eq(message.type, MS_IPC_STORE_EVENTS);
+        cr_assert_eq(message.type, MS_IPC_STORE_READ);
         cr_assert(pending_count < PENDING && message.payload_bytes <= sizeof(pending[0].range));
-        memcpy(&pending[pending_count].request, message.body, sizeof(struct ms_store_events));
+        memcpy(&pending[pending_count].request, message.body, sizeof(struct ms_store_read));
+        cr_assert_eq(pending[pending_count].request.kind, MS_STORE_READ_EVENTS);
         memcpy(pending[pending_count].range, message.payload, message.payload_bytes);
         pending[pending_count++].range_bytes = message.payload_bytes;
         ms_link_release(&fixture.storaged);

@@ -46,6 +46,11 @@ static int send(struct fixture *f, uint64_t number, size_t len_bytes)
     return ms_link_send_long(&f->storaged, MS_IPC_LOG_ENTRIES, &body, &payload);
 }
 
+static struct ms_reassembly *incoming(struct fixture *f)
+{
+    return &f->raftd.transfers[MS_IPC_LOG_ENTRIES & 0xff].incoming;
+}
+
 static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
 {
     struct ms_ipc_message message;
@@ -57,7 +62,7 @@ static void expect_message(struct fixture *f, uint64_t number, size_t len_bytes)
     cr_assert_eq(message.payload_bytes, len_bytes);
     cr_assert_eq(memcmp(message.payload, f->data, len_bytes), 0);
     ms_link_release(&f->raftd);
-    cr_assert_null(f->raftd.incoming.data, "the reassembly buffer must be freed");
+    cr_assert_null(incoming(f)->data, "the reassembly buffer must be freed");
 }
 
 Test(reassembly, long_payload_is_reassembled_despite_interleaved_messages)
@@ -95,6 +100,67 @@ Test(reassembly, new_payload_replaces_an_abandoned_one)
         cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EAGAIN);
     }
     expect_message(&f, 2, LONG_BYTES - 9);
+    fini(&f);
+}
+
+/* Two payloads that take turns in the ring must both arrive, without abandoning each other. */
+Test(reassembly, payloads_of_different_types_are_independent)
+{
+    static const enum ms_ipc_type types[] = {MS_IPC_STORE_RESULT, MS_IPC_APPLY_RESULT};
+    static const uint8_t body[MS_IPC_BODY_MAX];
+    bool sent[2] = {false, false};
+    unsigned received = 0;
+    struct ms_link storaged;
+    struct ms_link apid;
+    struct fixture f;
+
+    init(&f);
+    link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &storaged, &apid);
+    for (size_t round = 0; received < 2; round++) {
+        const size_t i = round % 2;
+        const struct ms_link_chunk chunk = {f.data + i, LONG_BYTES - i};
+        const struct ms_link_payload payload = {.chunks = &chunk, .count = 1, .id = {1}};
+        struct ms_ipc_message message;
+
+        cr_assert_lt(round, 100);
+        sent[i] = sent[i] || ms_link_send_long(&storaged, types[i], body, &payload) == MS_OK;
+        if (ms_link_receive(&apid, &message) == MS_OK) {
+            cr_assert_gt(round, 3);
+            cr_assert_eq(message.type, types[i]);
+            cr_assert_eq(message.payload_bytes, chunk.len_bytes);
+            cr_assert_eq(memcmp(message.payload, chunk.bytes, chunk.len_bytes), 0);
+            ms_link_release(&apid);
+            received++;
+        }
+    }
+    ms_link_fini(&storaged);
+    ms_link_fini(&apid);
+    fini(&f);
+}
+
+Test(reassembly, link_stays_usable_after_running_out_of_memory)
+{
+    struct ms_ipc_message message;
+    struct ms_log_entries body;
+    struct fixture f;
+
+    init(&f);
+    cr_assert_eq(send(&f, 1, LONG_BYTES), MS_EAGAIN);
+    cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EAGAIN);
+    /* Leave the buffer as a failed allocation does. */
+    free(incoming(&f)->data);
+    *incoming(&f) = (struct ms_reassembly){.used_bytes = incoming(&f)->used_bytes};
+    while (send(&f, 1, LONG_BYTES) == MS_EAGAIN) {
+        cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EAGAIN);
+    }
+    cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_ENOMEM);
+    memcpy(&body, message.body, sizeof(body));
+    cr_assert_eq(body.request, 1);
+    ms_link_release(&f.raftd);
+    while (send(&f, 2, LONG_BYTES) == MS_EAGAIN) {
+        cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EAGAIN);
+    }
+    expect_message(&f, 2, LONG_BYTES);
     fini(&f);
 }
 
@@ -154,6 +220,6 @@ Test(reassembly, oversized_payload_is_rejected)
         cr_assert_leq(offset, MS_REASSEMBLY_BYTES_MAX);
     }
     cr_assert_eq(offset, MS_REASSEMBLY_BYTES_MAX / part_bytes * part_bytes);
-    cr_assert_lt(f.raftd.incoming.capacity_bytes, 2 * MS_REASSEMBLY_BYTES_MAX);
+    cr_assert_lt(incoming(&f)->capacity_bytes, 2 * MS_REASSEMBLY_BYTES_MAX);
     fini(&f);
 }

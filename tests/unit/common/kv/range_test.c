@@ -62,6 +62,25 @@ static struct ms_op prefix(void)
     return (struct ms_op){.kind = MS_OP_RANGE, .range = fake_range("a/", "a0")};
 }
 
+Test(range, a_page_ends_at_its_size_or_limit_and_counts_no_further)
+{
+    struct ms_op op = prefix();
+
+    fill();
+    op.get.page_bytes = 1;
+    (void)expect(&op, "a/1 ", 1, true);
+    op.get.page_bytes = 10;
+    (void)expect(&op, "a/1 a/2 ", 2, true);
+    op.get.page_bytes = 26; /* exactly the size of all five keys and values */
+    (void)expect(&op, "a/1 a/2 a/3 a/4 a/5 ", 5, false);
+    op.get.limit = 5;
+    (void)expect(&op, "a/1 a/2 a/3 a/4 a/5 ", 5, false);
+    op.get.limit = 4;
+    (void)expect(&op, "a/1 a/2 a/3 a/4 ", 4, true);
+    op.get.filter.min_mod_revision = 11;
+    (void)expect(&op, "a/3 a/5 ", 2, false);
+}
+
 Test(range, returns_the_keys_in_the_range)
 {
     struct ms_op op = prefix();

@@ -1,12 +1,10 @@
 /*
- * Tests the encoding of results, and their reassembly from parts.
+ * Tests the encoding of results.
  */
 #include "common/kv/result.h"
 
 #include <criterion/criterion.h>
 #include <string.h>
-
-#include "common/ipc/result_reassembly.h"
 
 static struct ms_kv kv_of(const char *key, const char *value)
 {
@@ -125,61 +123,4 @@ Test(result, lease_result_round_trip)
     cr_assert_eq(out.lease, in.lease);
     cr_assert_eq(out.ttl_s, 60);
     cr_assert_eq(ms_lease_result_decode(body, sizeof(body) - 1, &out), MS_ECORRUPT);
-}
-
-Test(result, parts_are_reassembled)
-{
-    struct ms_result_reassembly reassembly = {.id = {0}};
-    struct ms_apply_result result = {.id = {1, 2}};
-    struct ms_result_part part = {.id = {1, 2}};
-    const uint8_t *body = NULL;
-    struct ms_result_writer whole = {.limit = MS_RESULT_BODY_MAX};
-
-    write_all(&whole);
-    result.body_bytes = (uint32_t)whole.used;
-    /* Even a single-part body is copied, because the sender could modify the ring. */
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data, whole.used, &body),
-                 MS_OK);
-    cr_assert_neq(body, whole.data);
-    cr_assert_arr_eq(body, whole.data, whole.used);
-    /* A partial body of another result is discarded when a new body starts. */
-    cr_assert_eq(ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 1}},
-                                          whole.data, 9),
-                 MS_OK);
-    for (; part.offset + 7 < whole.used; part.offset += 7) {
-        cr_assert_eq(ms_result_reassembly_add(&reassembly, &part, whole.data + part.offset, 7),
-                     MS_OK);
-    }
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, whole.data + part.offset,
-                                          whole.used - part.offset, &body),
-                 MS_OK);
-    read_all(body, whole.used);
-    ms_result_writer_fini(&whole);
-    ms_result_reassembly_fini(&reassembly);
-}
-
-Test(result, inconsistent_parts_are_rejected)
-{
-    static const uint8_t bytes[16];
-    struct ms_result_reassembly reassembly = {.id = {0}};
-    struct ms_apply_result result = {.id = {1, 2}, .body_bytes = 20};
-    const uint8_t *body = NULL;
-
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
-    result.body_bytes = 15;
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
-    result.body_bytes = MS_RESULT_BODY_MAX + 1;
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_EPROTO);
-    cr_assert_eq(
-        ms_result_reassembly_add(&reassembly, &(struct ms_result_part){.id = {1, 2}}, bytes, 4),
-        MS_OK);
-    cr_assert_eq(ms_result_reassembly_add(
-                     &reassembly, &(struct ms_result_part){.id = {1, 2}, .offset = 3}, bytes, 4),
-                 MS_EPROTO);
-    cr_assert_eq(ms_result_reassembly_add(
-                     &reassembly, &(struct ms_result_part){.id = {1, 3}, .offset = 4}, bytes, 4),
-                 MS_EPROTO);
-    result.body_bytes = 20;
-    cr_assert_eq(ms_result_reassembly_end(&reassembly, &result, bytes, 16, &body), MS_OK);
-    ms_result_reassembly_fini(&reassembly);
 }

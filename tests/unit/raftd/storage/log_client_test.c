@@ -192,7 +192,7 @@ Test(log_client, partly_sent_long_entry_is_resent_in_full)
     cr_assert_eq(log_client_append(&f.client, &write, (struct ms_instant){0}), MS_OK);
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
     cr_assert_eq(ms_link_receive(&f.store, &message), MS_EAGAIN);
-    cr_assert_gt(f.store.incoming.used_bytes, 0);
+    cr_assert_gt(f.store.transfers[MS_IPC_LOG_APPEND & 0xff].incoming.used_bytes, 0);
     cr_assert_eq(log_client_pump(&f.client), MS_OK);
 
     connect(&f, log_at(3, 1, 1));

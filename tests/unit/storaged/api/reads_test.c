@@ -19,6 +19,13 @@ Test(api_reads, key_reads_are_rejected_for_a_directly_read_engine)
 
     link_fixture_make(MS_LINK_API_STORE, MS_ROLE_APID, 1, &local, &remote);
     cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &local, &work), MS_EPROTO);
+    message.type = MS_IPC_STORE_READ;
+    for (uint32_t kind = MS_STORE_READ_OP; kind <= MS_STORE_READ_EVENTS; kind++) {
+        const struct ms_store_read read = {.request = 1, .kind = kind};
+
+        memcpy(message.body, &read, sizeof(read));
+        cr_assert_eq(api_reads_handle(&reads, &message, &deferred, &local, &work), MS_EPROTO);
+    }
     ms_link_fini(&local);
     ms_link_fini(&remote);
 }
@@ -29,14 +36,15 @@ static size_t one_lease(void *ctx, const struct ms_lease_read *read, struct ms_l
     (void)ctx;
     (void)dst;
     (void)capacity_bytes;
-    *info = (struct ms_lease_info){.request = read->request, .ttl_s = 60};
+    *info = (struct ms_lease_info){.lease = read->lease, .ttl_s = 60};
     return 0;
 }
 
 Test(api_reads, lease_reads_wait_for_their_index_with_any_engine)
 {
-    const struct ms_lease_read read = {.request = 3, .index = 6};
-    struct ms_ipc_message message = {.type = MS_IPC_LEASE_READ};
+    const struct ms_store_read read = {
+        .request = 3, .index = 6, .kind = MS_STORE_READ_LEASES, .leases.lease = 9};
+    struct ms_ipc_message message = {.type = MS_IPC_STORE_READ};
     struct api_reads_deferred deferred = {.count = 0};
     static struct api_reads reads = {.applied = 5, .lease_read = one_lease};
     struct ms_lease_info info;
@@ -51,9 +59,14 @@ Test(api_reads, lease_reads_wait_for_their_index_with_any_engine)
     reads.applied = 6;
     cr_assert_eq(api_reads_run_deferred(&reads, &deferred, &local, 10, &work), MS_OK);
     ms_link_flush(&local);
-    link_fixture_expect(&remote, MS_IPC_LEASE_INFO, &info, sizeof(info));
-    cr_assert_eq(info.request, 3);
+    cr_assert_eq(ms_link_receive(&remote, &message), MS_OK);
+    cr_assert_eq(message.type, MS_IPC_STORE_RESULT);
+    cr_assert_eq(((const struct ms_store_result *)(const void *)message.body)->request, 3);
+    cr_assert_eq(message.payload_bytes, sizeof(info));
+    memcpy(&info, message.payload, sizeof(info));
+    cr_assert_eq(info.lease, 9);
     cr_assert_eq(info.ttl_s, 60);
+    api_reads_deferred_fini(&deferred);
     ms_link_fini(&local);
     ms_link_fini(&remote);
 }
@@ -185,9 +198,7 @@ Test(api_reads, a_key_is_read_at_any_revision)
 Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
 {
     static uint8_t value[3 * LINK_FIXTURE_RING];
-    const struct ms_store_list list = {.request = 2, .limit = 10};
     struct ms_ipc_message message;
-    struct ms_store_keys keys;
     struct world world;
 
     memset(value, 'v', sizeof(value));
@@ -199,16 +210,6 @@ Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
     cr_assert_eq(ms_link_receive(&world.remote, &message), MS_OK);
     cr_assert_eq(message.payload_bytes, sizeof(value));
     cr_assert_eq(memcmp(message.payload, value, sizeof(value)), 0);
-    ms_link_release(&world.remote);
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
-    cr_assert_eq(ms_link_receive(&world.remote, &message), MS_OK);
-    memcpy(&keys, message.body, sizeof(keys));
-    cr_assert_eq(keys.status, MS_ERANGE);
-    cr_assert_eq(keys.count, 0);
-    cr_assert_eq(keys.revision, 2);
-    cr_assert_eq(message.payload_bytes, strlen("/long"),
-                 "the page must name the key to fetch separately");
-    cr_assert_arr_eq(message.payload, "/long", strlen("/long"));
     ms_link_release(&world.remote);
     world_fini(&world);
 }
@@ -301,193 +302,17 @@ Test(api_reads, a_full_ring_delays_responses)
     world_fini(&world);
 }
 
-/* ---- pages ---- */
-
-struct listing {
-    char text[65536]; /* the keys, each followed by a space */
-    size_t pages;
-    size_t count;
-    uint64_t revision;
-};
-
-/*
- * Lists all keys with the prefix page by page, as apid does, and validates the format of each page.
- */
-static void list_all(struct world *world, const char *prefix, uint64_t revision, uint32_t limit,
-                     struct listing *out)
-{
-    size_t prefix_bytes = strlen(prefix);
-    char from[MS_KEY_BYTES_MAX];
-    size_t from_bytes = prefix_bytes;
-
-    memcpy(from, prefix, prefix_bytes);
-    memset(out, 0, sizeof(*out));
-    out->revision = revision;
-    do {
-        const struct ms_store_list list = {.request = 7,
-                                           .revision = out->revision,
-                                           .from_bytes = (uint32_t)from_bytes,
-                                           .to_bytes = (uint32_t)prefix_bytes,
-                                           .limit = limit,
-                                           .after = out->pages > 0};
-        char payload[2 * MS_KEY_BYTES_MAX];
-        struct ms_ipc_message message;
-        struct ms_store_keys keys;
-        size_t at = 0;
-
-        memcpy(payload, from, from_bytes);
-        memcpy(payload + from_bytes, prefix, prefix_bytes);
-        if (prefix_bytes > 0) {
-            payload[from_bytes + prefix_bytes - 1]++;
-        }
-        cr_assert_eq(send_request(world, MS_IPC_STORE_LIST, &list, sizeof(list), payload,
-                                  from_bytes + prefix_bytes),
-                     MS_OK);
-        cr_assert_eq(ms_link_receive(&world->remote, &message), MS_OK);
-        cr_assert_eq(message.type, MS_IPC_STORE_KEYS);
-        memcpy(&keys, message.body, sizeof(keys));
-        cr_assert_eq(keys.status, MS_OK);
-        cr_assert_eq(keys.request, 7);
-        cr_assert(out->revision == 0 || out->revision == keys.revision);
-        out->revision = keys.revision;
-        cr_assert_leq(keys.count, limit);
-        for (uint32_t i = 0; i < keys.count; i++) {
-            struct ms_store_key header;
-
-            memcpy(&header, message.payload + at, sizeof(header));
-            (void)strncat(out->text, (const char *)message.payload + at + sizeof(header),
-                          header.key_bytes);
-            (void)strcat(out->text, " ");
-            at += (sizeof(header) + header.key_bytes + header.value_bytes + 7) / 8 * 8;
-        }
-        cr_assert_eq(at + keys.next_bytes, message.payload_bytes);
-        memcpy(from, message.payload + at, keys.next_bytes);
-        from_bytes = keys.next_bytes;
-        out->count += keys.count;
-        out->pages++;
-        ms_link_release(&world->remote);
-    } while (from_bytes > 0);
-}
-
-Test(api_reads, pages_make_up_the_whole_listing)
-{
-    static uint8_t value[1000];
-    static struct listing listing;
-    struct world world;
-
-    world_init(&world);
-    put(&world, "/a", "x");
-    for (int i = 0; i < 200; i++) {
-        char key[16];
-
-        (void)snprintf(key, sizeof(key), "/n/%03d", i);
-        change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
-    }
-    put(&world, "/z", "x");
-    list_all(&world, "/n/", 0, 1000, &listing);
-    cr_assert_eq(listing.count, 200);
-    cr_assert_gt(listing.pages, 3, "the listing must not fit in one message");
-    cr_assert_eq(strncmp(listing.text, "/n/000 /n/001 ", 14), 0);
-    cr_assert_str_eq(listing.text + strlen(listing.text) - 7, "/n/199 ");
-    list_all(&world, "/n/", 0, 7, &listing);
-    cr_assert_eq(listing.count, 200);
-    list_all(&world, "", 0, 1000, &listing);
-    cr_assert_eq(listing.count, 202);
-    list_all(&world, "/nothing", 0, 10, &listing);
-    cr_assert_eq(listing.count, 0);
-    cr_assert_eq(listing.pages, 1);
-    list_all(&world, "/n/", 2, 10, &listing);
-    cr_assert_eq(listing.count, 0, "the keys did not exist at revision 2");
-    list_all(&world, "/n/", 5, 10, &listing);
-    cr_assert_str_eq(listing.text, "/n/000 /n/001 /n/002 ");
-    world_fini(&world);
-}
-
-/* Deleted keys count toward the page limit, so a page may contain no live keys. */
-Test(api_reads, a_page_examines_a_limited_number_of_keys)
-{
-    static struct listing listing;
-    struct world world;
-    char key[16];
-
-    world_init(&world);
-    for (unsigned i = 0; i < 2 * API_READS_PAGE_KEYS + 100; i++) {
-        (void)snprintf(key, sizeof(key), "/n/%06u", i);
-        put(&world, key, "");
-        change(&world, MS_COMMAND_DELETE, key, NULL, 0);
-    }
-    put(&world, "/n/999999", "");
-    world.work = 0;
-    list_all(&world, "/n/", 0, 10, &listing);
-    cr_assert_str_eq(listing.text, "/n/999999 ");
-    cr_assert_eq(listing.pages, 3);
-    cr_assert_geq(world.work, 2 * API_READS_PAGE_KEYS);
-    world_fini(&world);
-}
-
-Test(api_reads, a_long_value_has_a_page_of_its_own)
-{
-    static uint8_t value[20000];
-    static struct listing listing;
-    struct world world;
-
-    world_init(&world);
-    put(&world, "/1", "x");
-    for (int i = 2; i < 6; i++) {
-        char key[8];
-
-        (void)snprintf(key, sizeof(key), "/%d", i);
-        change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
-    }
-    list_all(&world, "/", 0, 100, &listing);
-    cr_assert_str_eq(listing.text, "/1 /2 /3 /4 /5 ");
-    world_fini(&world);
-}
-
-Test(api_reads, range_bounds_are_respected)
-{
-    struct ms_store_list list = {.request = 1, .from_bytes = 2, .to_bytes = 2, .limit = 9};
-    struct ms_store_keys keys;
-    struct world world;
-
-    world_init(&world);
-    put(&world, "/a", "");
-    put(&world, "/b", "");
-    put(&world, "/c", "");
-    put(&world, "/d", "");
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
-    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
-    cr_assert_eq(keys.count, 2);
-    list.after = 1;
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "/b/d", 4), MS_OK);
-    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
-    cr_assert_eq(keys.count, 1);
-    world_fini(&world);
-}
-
-Test(api_reads, a_compacted_revision_is_reported)
-{
-    const struct ms_command compact = {.kind = MS_COMMAND_COMPACT, .revision = 3};
-    const struct ms_store_list list = {.request = 1, .limit = 9, .revision = 2};
-    struct ms_store_keys keys;
-    struct world world;
-
-    world_init(&world);
-    put(&world, "/a", "");
-    put(&world, "/b", "");
-    (void)fixture_apply(world.engine, world.apply, &compact);
-    cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &list, sizeof(list), "", 0), MS_OK);
-    link_fixture_expect(&world.remote, MS_IPC_STORE_KEYS, &keys, sizeof(keys));
-    cr_assert_eq(keys.status, MS_ECOMPACTED);
-    cr_assert_eq(keys.count, 0);
-    world_fini(&world);
-}
+/* ---- operations ---- */
 
 /* Sends the operation as STORE_READ and returns the status of api_reads_handle(). */
 static int request_op(struct world *world, uint64_t request, raft_index index,
                       const struct ms_op *op)
 {
-    const struct ms_store_read read = {.request = request, .index = index};
+    const struct ms_store_read read = {.request = request,
+                                       .index = index,
+                                       .kind = MS_STORE_READ_OP,
+                                       .op.page_bytes =
+                                           op->kind == MS_OP_RANGE ? op->get.page_bytes : 0};
     uint8_t encoded[256];
 
     cr_assert_leq(ms_op_encoded_bytes(op), sizeof(encoded));
@@ -499,20 +324,22 @@ static int request_op(struct world *world, uint64_t request, raft_index index,
 /* Receives the pending result parts. Returns true once the body is complete. */
 static bool take_parts(struct world *world, uint64_t request, struct ms_result_writer *body)
 {
-    struct ms_store_result header = {.body_bytes = 1};
+    struct ms_store_result header;
     struct ms_ipc_message message;
+    int rc = ms_link_receive(&world->remote, &message);
 
-    while (ms_link_receive(&world->remote, &message) == MS_OK) {
-        cr_assert_eq(message.type, MS_IPC_STORE_RESULT);
-        memcpy(&header, message.body, sizeof(header));
-        cr_assert_eq(header.request, request);
-        cr_assert_eq(header.offset, body->used);
-        cr_assert_eq(ms_result_bytes(body, message.payload, message.payload_bytes), MS_OK);
-        ms_link_release(&world->remote);
+    if (rc == MS_EAGAIN) {
+        return false;
     }
-    ms_link_flush(&world->remote);
+    cr_assert_eq(rc, MS_OK);
+    cr_assert_eq(message.type, MS_IPC_STORE_RESULT);
+    memcpy(&header, message.body, sizeof(header));
+    cr_assert_eq(header.request, request);
     cr_assert_eq(header.code, MS_RESULT_OK);
-    return body->used == header.body_bytes;
+    cr_assert_eq(header.is_busy, 0);
+    cr_assert_eq(ms_result_bytes(body, message.payload, message.payload_bytes), MS_OK);
+    ms_link_release(&world->remote);
+    return true;
 }
 
 static struct ms_op all_keys(void)
@@ -588,11 +415,148 @@ Test(api_reads, a_long_result_comes_in_parts)
     world_fini(&world);
 }
 
+struct listing {
+    char text[65536]; /* the keys, each followed by a space */
+    size_t pages;
+    size_t count;
+    size_t steps; /* calls of api_reads_step() */
+};
+
+/* Reads a range page by page, and validates each page. */
+static void list_all(struct world *world, struct ms_op op, struct listing *out)
+{
+    struct ms_op_result page;
+    char next[32];
+
+    memset(out, 0, sizeof(*out));
+    do {
+        struct ms_result_writer body = {.limit = MS_READ_BODY_MAX};
+        struct ms_kv kv;
+
+        cr_assert_eq(request_op(world, ++world->seq, 0, &op), MS_OK);
+        while (!take_parts(world, world->seq, &body)) {
+            (void)api_reads_step(&world->reads, &world->deferred, &world->local);
+            cr_assert_lt(++out->steps, 1000);
+        }
+        cr_assert_eq(ms_op_result_decode(body.data, body.used, &page), MS_OK);
+        cr_assert_eq(page.keys, page.kvs.count, "the keys after the page must not be counted");
+        cr_assert_leq(page.keys, op.get.limit);
+        while (ms_kv_list_next(&page.kvs, &kv)) {
+            (void)snprintf(next, sizeof(next), "%.*s", (int)kv.key_bytes, (const char *)kv.key);
+            (void)strcat(strcat(out->text, next), " ");
+            op.range.key = (const uint8_t *)next;
+            op.range.key_bytes = kv.key_bytes + 1;
+            out->count++;
+        }
+        out->pages++;
+        ms_result_writer_fini(&body);
+    } while ((page.flags & MS_OP_RESULT_MORE) != 0);
+}
+
+static struct ms_op page_of(const char *key, const char *end, uint64_t revision, uint64_t limit)
+{
+    return (struct ms_op){.kind = MS_OP_RANGE,
+                          .range = {.key = (const uint8_t *)key,
+                                    .key_bytes = strlen(key),
+                                    .end = (const uint8_t *)end,
+                                    .end_bytes = strlen(end)},
+                          .get = {.limit = limit, .revision = revision, .page_bytes = 50000}};
+}
+
+Test(api_reads, pages_make_up_the_whole_listing)
+{
+    static uint8_t value[1000];
+    static struct listing listing;
+    struct world world;
+
+    world_init(&world);
+    put(&world, "/a", "x");
+    for (int i = 0; i < 200; i++) {
+        char key[16];
+
+        (void)snprintf(key, sizeof(key), "/n/%03d", i);
+        change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
+    }
+    put(&world, "/z", "x");
+    list_all(&world, page_of("/n/", "/n0", 0, 1000), &listing);
+    cr_assert_eq(listing.count, 200);
+    cr_assert_eq(listing.pages, 4);
+    cr_assert_eq(strncmp(listing.text, "/n/000 /n/001 ", 14), 0);
+    cr_assert_str_eq(listing.text + strlen(listing.text) - 7, "/n/199 ");
+    list_all(&world, page_of("/n/", "/n0", 0, 7), &listing);
+    cr_assert_eq(listing.count, 200);
+    list_all(&world, page_of("/", "0", 0, 1000), &listing);
+    cr_assert_eq(listing.count, 202);
+    list_all(&world, page_of("/nothing", "/nothinh", 0, 10), &listing);
+    cr_assert_eq(listing.count, 0);
+    cr_assert_eq(listing.pages, 1);
+    list_all(&world, page_of("/n/", "/n0", 2, 10), &listing);
+    cr_assert_eq(listing.count, 0, "the keys did not exist at revision 2");
+    list_all(&world, page_of("/n/", "/n0", 5, 10), &listing);
+    cr_assert_str_eq(listing.text, "/n/000 /n/001 /n/002 ");
+    list_all(&world, page_of("/n/001", "/n/003", 0, 10), &listing);
+    cr_assert_str_eq(listing.text, "/n/001 /n/002 ");
+    world_fini(&world);
+}
+
+/* Deleted keys count toward the budget of a step, so they cannot hold up applying. */
+Test(api_reads, a_step_examines_a_limited_number_of_keys)
+{
+    static struct listing listing;
+    struct world world;
+    char key[1024];
+
+    world_init(&world);
+    for (unsigned i = 0; i < 1200; i++) {
+        (void)snprintf(key, sizeof(key), "/n/%01000u", i);
+        put(&world, key, "");
+        change(&world, MS_COMMAND_DELETE, key, NULL, 0);
+    }
+    put(&world, "/n/999999", "");
+    list_all(&world, page_of("/n/", "/n0", 0, 10), &listing);
+    cr_assert_str_eq(listing.text, "/n/999999 ");
+    cr_assert_eq(listing.steps, 3);
+    world_fini(&world);
+}
+
+Test(api_reads, a_long_value_has_a_page_of_its_own)
+{
+    static uint8_t value[3 * LINK_FIXTURE_RING];
+    static struct listing listing;
+    struct world world;
+
+    world_init(&world);
+    for (char key[] = "/1"; key[1] <= '4'; key[1]++) {
+        change(&world, MS_COMMAND_PUT, key, value, sizeof(value));
+    }
+    list_all(&world, page_of("/", "0", 0, 100), &listing);
+    cr_assert_str_eq(listing.text, "/1 /2 /3 /4 ");
+    cr_assert_eq(listing.pages, 4);
+    world_fini(&world);
+}
+
+Test(api_reads, a_compacted_revision_is_reported)
+{
+    const struct ms_command compact = {.kind = MS_COMMAND_COMPACT, .revision = 3};
+    const struct ms_op op = page_of("/", "0", 2, 9);
+    struct ms_store_result header;
+    struct world world;
+
+    world_init(&world);
+    put(&world, "/a", "");
+    put(&world, "/b", "");
+    (void)fixture_apply(world.engine, world.apply, &compact);
+    cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
+    link_fixture_expect(&world.remote, MS_IPC_STORE_RESULT, &header, sizeof(header));
+    cr_assert_eq(header.code, MS_RESULT_COMPACTED);
+    world_fini(&world);
+}
+
 Test(api_reads, only_read_operations_are_accepted)
 {
     const struct ms_op put_op = {.kind = MS_OP_PUT,
                                  .range = {.key = (const uint8_t *)"/a", .key_bytes = 2}};
-    const struct ms_store_read read = {.request = 1};
+    const struct ms_store_read read = {.request = 1, .kind = MS_STORE_READ_OP};
     struct world world;
 
     world_init(&world);
@@ -606,14 +570,14 @@ Test(api_reads, only_read_operations_are_accepted)
 Test(api_reads, invalid_requests_are_rejected)
 {
     static char payload[3 * MS_KEY_BYTES_MAX + 3];
-    static const struct ms_store_list lists[] = {
-        {.limit = 0},
-        {.limit = 1, .from_bytes = 3, .to_bytes = 3},
-        {.limit = 1, .from_bytes = UINT32_MAX, .to_bytes = 5},
-        {.limit = 1, .from_bytes = MS_KEY_BYTES_MAX + 1},
-        {.limit = 1, .from_bytes = 1, .to_bytes = 1},
+    static const struct ms_store_read reads[] = {
+        {.kind = 0},
+        {.kind = 99},
+        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = 6},
+        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = UINT32_MAX},
+        {.kind = MS_STORE_READ_EVENTS, .events.key_bytes = 1},
     };
-    static const size_t payloads[] = {0, 5, 4, MS_KEY_BYTES_MAX + 1, 4};
+    static const size_t payloads[] = {0, 0, 5, 4, sizeof(payload)};
     const struct ms_store_get get = {.request = 1};
     struct world world;
 
@@ -623,8 +587,8 @@ Test(api_reads, invalid_requests_are_rejected)
     cr_assert_eq(
         send_request(&world, MS_IPC_STORE_GET, &get, sizeof(get), payload, MS_KEY_BYTES_MAX + 1),
         MS_EPROTO);
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        cr_assert_eq(send_request(&world, MS_IPC_STORE_LIST, &lists[i], sizeof(lists[i]), payload,
+    for (size_t i = 0; i < sizeof(reads) / sizeof(reads[0]); i++) {
+        cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &reads[i], sizeof(reads[i]), payload,
                                   payloads[i]),
                      MS_EPROTO, "%zu", i);
     }
