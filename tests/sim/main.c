@@ -28,9 +28,12 @@
  */
 static const uint64_t regressions[] = {
     1,    /* A node led before its vote was durable, and led twice in one term. */
-    5,    /* A node installed an older snapshot. */
-    120,  /* A leader served reads without a heartbeat round. */
-    143,  /* A follower voted for another node during a leader lease. */
+    5,    /* A delayed append truncated acknowledged entries. */
+    26,   /* A leader served reads without a heartbeat round. */
+    77,   /* A node voted for a candidate whose log ended in an older term. */
+    111,  /* A follower voted for another node during a leader lease. */
+    140,  /* A response from a removed member was credited to a new member with the same ID. */
+    143,  /* A node installed an older snapshot. */
     416,  /* Replacement entries were treated as durable after the original entries were written. */
     1326, /* An old heartbeat response confirmed a later read. */
     1000156, /* A non-voting leader served reads while another node was the leader. */
