@@ -4,7 +4,6 @@
 #ifndef METASTORE_STORAGED_DISK_DIR_H
 #define METASTORE_STORAGED_DISK_DIR_H
 
-#include <dirent.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,8 +31,5 @@ bool disk_dir_is_read_only(const char *path);
 
 /* Returns the free space on the directory's file system, or UINT64_MAX if it is unknown. */
 uint64_t disk_dir_free_bytes(int dir_fd);
-
-/* Opens a directory stream without consuming dir_fd. Returns NULL and sets errno on failure. */
-DIR *disk_dir_list(int dir_fd);
 
 #endif

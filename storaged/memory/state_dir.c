@@ -21,9 +21,9 @@
 
 #include <xxhash.h>
 
+#include "common/dir.h"
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
-#include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_epochs.h"
@@ -314,31 +314,26 @@ static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_e
 static void remove_leftovers(const struct memory_state_dir *dir)
 {
     char prefix[NAME_BYTES];
-    DIR *list = disk_dir_list(dir->parent_fd);
-    const struct dirent *entry;
+    struct ms_dir list = ms_dir_open(dir->parent_fd, ".");
 
-    if (list == NULL) {
-        return;
-    }
     (void)snprintf(prefix, sizeof(prefix), "metastore-%u-", (unsigned)geteuid());
-    while ((entry = readdir(list)) != NULL) {
+    while (ms_dir_next(&list)) {
         int dir_fd;
         int owner_fd;
 
-        if (strncmp(entry->d_name, prefix, strlen(prefix)) != 0 ||
-            strcmp(entry->d_name, dir->name) == 0 ||
-            open_private(dir->parent_fd, entry->d_name, &dir_fd, NULL) != MS_OK) {
+        if (strncmp(list.name, prefix, strlen(prefix)) != 0 || strcmp(list.name, dir->name) == 0 ||
+            open_private(dir->parent_fd, list.name, &dir_fd, NULL) != MS_OK) {
             continue;
         }
         if (lock_owner(dir_fd, 0, &owner_fd, NULL) == MS_OK) {
             if (node_is_gone(owner_fd)) {
-                (void)remove_content(dir->parent_fd, dir_fd, entry->d_name, NULL);
+                (void)remove_content(dir->parent_fd, dir_fd, list.name, NULL);
             }
             (void)close(owner_fd);
         }
         (void)close(dir_fd);
     }
-    (void)closedir(list);
+    (void)ms_dir_close(&list, MS_OK, "", NULL);
 }
 
 /* ---- opening ------------------------------------------------------------------------------- */

@@ -3,13 +3,13 @@
  */
 #include "storaged/rocks/db.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "common/dir.h"
 #include "storaged/rocks/library.h"
 
 int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
@@ -26,22 +26,17 @@ int rocks_free_bytes(const struct rocks *db, uint64_t *out, struct ms_err *err)
 
 uint64_t rocks_table_file_bytes(const struct rocks *db)
 {
-    DIR *list = opendir(db->directory);
-    const struct dirent *file;
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, db->directory);
     uint64_t bytes = 0;
 
-    if (list == NULL) {
-        return 0;
-    }
-    while ((file = readdir(list)) != NULL) {
+    while (ms_dir_next(&dir)) {
         struct stat st;
 
-        if (strstr(file->d_name, ".sst") != NULL &&
-            fstatat(dirfd(list), file->d_name, &st, 0) == 0) {
+        if (strstr(dir.name, ".sst") != NULL && fstatat(dir.fd, dir.name, &st, 0) == 0) {
             bytes += (uint64_t)st.st_size;
         }
     }
-    (void)closedir(list);
+    (void)ms_dir_close(&dir, MS_OK, db->directory, NULL);
     return bytes;
 }
 

@@ -10,6 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/dir.h"
+#include "common/file.h"
+
 /*
  * Returns true for the SST files and the files that list them. RocksDB recreates all other files.
  */
@@ -28,26 +31,25 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
                       struct ms_err *err)
 {
     char absolute[PATH_MAX];
-    DIR *list = realpath(directory, absolute) != NULL ? opendir(absolute) : NULL;
-    const struct dirent *file;
+    struct ms_dir dir;
     int rc = MS_OK;
 
-    if (list == NULL) {
+    if (realpath(directory, absolute) == NULL) {
         return ms_err_set(err, MS_EIO, errno, "cannot read directory %s", directory);
     }
-    while (rc == MS_OK && (file = readdir(list)) != NULL) {
+    dir = ms_dir_open(AT_FDCWD, absolute);
+    while (rc == MS_OK && ms_dir_next(&dir)) {
         char target[PATH_MAX];
         char name[PATH_MAX];
 
-        if (is_needed(file->d_name) &&
-            (!join(target, absolute, file->d_name) || !join(name, overlay->path, file->d_name) ||
+        if (is_needed(dir.name) &&
+            (!join(target, absolute, dir.name) || !join(name, overlay->path, dir.name) ||
              symlink(target, name) != 0)) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", file->d_name,
+            rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", dir.name,
                             overlay->path);
         }
     }
-    (void)closedir(list);
-    return rc;
+    return ms_dir_close(&dir, rc, directory, err);
 }
 
 int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,
@@ -69,15 +71,10 @@ int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options
 
 void rocks_overlay_fini(const struct rocks_overlay *overlay)
 {
-    DIR *list = opendir(overlay->path);
-    const struct dirent *file;
+    int fd = open(overlay->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-    if (list == NULL) {
-        return; /* The leftover links use almost no space. */
-    }
-    while ((file = readdir(list)) != NULL) {
-        (void)unlinkat(dirfd(list), file->d_name, 0); /* This fails harmlessly for "." and "..". */
-    }
-    (void)closedir(list);
+    /* Errors are ignored, because leftover links use almost no space. */
+    (void)ms_dir_remove_files(fd, NULL, overlay->path, NULL);
+    ms_file_close(fd);
     (void)rmdir(overlay->path);
 }

@@ -16,15 +16,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/dir.h"
 #include "common/file.h"
 #include "common/le.h"
-#include "storaged/disk/dir.h"
 #include "storaged/disk/io.h"
 
 #define BLOCK_BYTES  32768u
@@ -177,28 +176,23 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
 /* Stores the name of the non-empty log file with the highest number, or "" if there is none. */
 static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
-    DIR *dir = disk_dir_list(dir_fd);
+    struct ms_dir dir = ms_dir_open(dir_fd, ".");
     unsigned long long newest = 0;
-    const struct dirent *entry;
 
-    if (dir == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "cannot list the database directory");
-    }
     name[0] = '\0';
-    while ((entry = readdir(dir)) != NULL) {
+    while (ms_dir_next(&dir)) {
         char *end;
-        unsigned long long number = strtoull(entry->d_name, &end, 10);
+        unsigned long long number = strtoull(dir.name, &end, 10);
         struct stat st;
 
-        if (end != entry->d_name && strcmp(end, LOG_SUFFIX) == 0 && number >= newest &&
-            strlen(entry->d_name) < NAME_BYTES &&
-            fstatat(dir_fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size > 0) {
+        if (end != dir.name && strcmp(end, LOG_SUFFIX) == 0 && number >= newest &&
+            strlen(dir.name) < NAME_BYTES &&
+            fstatat(dir_fd, dir.name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size > 0) {
             newest = number;
-            memcpy(name, entry->d_name, strlen(entry->d_name) + 1);
+            memcpy(name, dir.name, strlen(dir.name) + 1);
         }
     }
-    (void)closedir(dir);
-    return MS_OK;
+    return ms_dir_close(&dir, MS_OK, "of the database", err);
 }
 
 /* Stores the MANIFEST name found in the CURRENT file, or "" if there is no valid name. */

@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/dir.h"
 #include "storaged/disk/dir.h"
 
 struct wal_prealloc {
@@ -57,22 +58,6 @@ static void prealloc_signal(struct wal_prealloc *prealloc)
      */
     assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
     (void)n;
-}
-
-static void prealloc_remove_temporary(const struct wal_prealloc *prealloc)
-{
-    DIR *dir = disk_dir_list(prealloc->disk.dir_fd);
-    const struct dirent *file;
-
-    if (dir == NULL) {
-        return; /* Leftover files only waste disk space. */
-    }
-    while ((file = readdir(dir)) != NULL) {
-        if (wal_segment_is_temporary(file->d_name)) {
-            (void)unlinkat(prealloc->disk.dir_fd, file->d_name, 0);
-        }
-    }
-    (void)closedir(dir);
 }
 
 /*
@@ -271,7 +256,8 @@ static void *prealloc_run(void *arg)
     struct wal_prealloc *prealloc = arg;
     int rc = MS_OK;
 
-    prealloc_remove_temporary(prealloc);
+    /* Errors are ignored, because leftover files only waste disk space. */
+    (void)ms_dir_remove_files(prealloc->disk.dir_fd, wal_segment_is_temporary, "", NULL);
     (void)pthread_mutex_lock(&prealloc->lock);
     while (!prealloc->stop) {
         struct prealloc_task task = prealloc_next_task(prealloc, rc != MS_OK);

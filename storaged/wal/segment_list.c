@@ -6,11 +6,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/dir.h"
 #include "storaged/wal/private.h"
 #include "storaged/wal/scan.h"
 
@@ -58,19 +58,14 @@ static int compare_sequences(const void *left, const void *right)
 
 static int list_directory(struct wal_segment_list *list, const char *path, struct ms_err *err)
 {
-    const struct dirent *file;
-    DIR *dir = opendir(path);
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
     int rc = MS_OK;
 
-    if (dir == NULL) {
-        return ms_err_set(err, MS_EIO, errno, "cannot list directory %s", path);
-    }
-    while (rc == MS_OK && (errno = 0, file = readdir(dir)) != NULL) {
-        const char *name = file->d_name;
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        const char *name = dir.name;
         uint64_t sequence;
 
-        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0 ||
-            wal_segment_is_temporary(name)) {
+        if (strcmp(name, "lost+found") == 0 || wal_segment_is_temporary(name)) {
             continue;
         }
         if (!wal_segment_name_parse(name, &sequence)) {
@@ -80,10 +75,7 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
             rc = list_add(list, sequence, err);
         }
     }
-    if (rc == MS_OK && errno != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot list directory %s", path);
-    }
-    (void)closedir(dir);
+    rc = ms_dir_close(&dir, rc, path, err);
     if (list->count > 0) {
         qsort(list->files, list->count, sizeof(*list->files), compare_sequences);
     }

@@ -1,6 +1,5 @@
 #include "supervisor/ctl/admin/file_owner.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/config/config.h"
+#include "common/dir.h"
 #include "common/file.h"
 
 /* Changes the owner of one file or directory, and returns it open in *out_fd. */
@@ -29,26 +29,22 @@ static int chown_one(int dir_fd, const char *name, const struct stat *owner, int
 
 static int chown_tree(int dir_fd, const char *name, const struct stat *owner, struct ms_err *err)
 {
-    const struct dirent *entry;
-    DIR *dir;
+    struct ms_dir dir;
     int fd;
     int rc = chown_one(dir_fd, name, owner, &fd, err);
 
     if (rc != MS_OK) {
         return rc;
     }
-    dir = fdopendir(fd);
-    if (dir == NULL) { /* Not a directory. */
-        (void)close(fd);
+    dir = ms_dir_open(fd, ".");
+    (void)close(fd);
+    if (dir.error == ENOTDIR) {
         return MS_OK;
     }
-    while (rc == MS_OK && (entry = readdir(dir)) != NULL) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
-            rc = chown_tree(fd, entry->d_name, owner, err);
-        }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        rc = chown_tree(dir.fd, dir.name, owner, err);
     }
-    (void)closedir(dir);
-    return rc;
+    return ms_dir_close(&dir, rc, name, err);
 }
 
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,

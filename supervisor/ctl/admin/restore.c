@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/dir.h"
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "supervisor/ctl/admin/commands.h"
@@ -124,21 +125,18 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 /* Checks that the target directory is missing or empty. */
 static int check_empty(const char *node_dir, struct ms_err *err)
 {
-    const struct dirent *entry;
-    DIR *dir = opendir(node_dir);
-    bool empty = true;
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
+    int rc = MS_OK;
 
-    if (dir == NULL) {
-        return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", node_dir);
+    if (dir.error == ENOENT) {
+        return MS_OK;
     }
-    while ((entry = readdir(dir)) != NULL) {
-        empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
+    if (ms_dir_next(&dir)) {
+        rc =
+            ms_err_set(err, MS_EEXIST, 0,
+                       "%s exists and is not empty; restore only creates a new data dir", node_dir);
     }
-    (void)closedir(dir);
-    return empty ? MS_OK
-                 : ms_err_set(err, MS_EEXIST, 0,
-                              "%s exists and is not empty; restore only creates a new data dir",
-                              node_dir);
+    return ms_dir_close(&dir, rc, node_dir, err);
 }
 
 /*

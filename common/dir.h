@@ -1,0 +1,52 @@
+/*
+ * Iterates over the entries of a directory.
+ *
+ * Errors are collected and reported by ms_dir_close(), so a caller needs only one error path:
+ *
+ *     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+ *
+ *     while (rc == MS_OK && ms_dir_next(&dir)) {
+ *         rc = use(dir.name);
+ *     }
+ *     return ms_dir_close(&dir, rc, path, err);
+ */
+#ifndef METASTORE_COMMON_DIR_H
+#define METASTORE_COMMON_DIR_H
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdbool.h>
+
+#include "common/err.h"
+
+struct ms_dir {
+    const char *name; /* The current entry. Valid until the next call on this struct. */
+    int fd;           /* The directory, for calls such as fstatat(). */
+    int error;        /* errno of a failure to open or read the directory, or 0. */
+    DIR *stream;
+};
+
+/*
+ * Opens the directory `path`, relative to at_fd as in openat(). Pass "." to list at_fd itself. On
+ * failure, the result has `error` set and yields no entries, and closing it is optional.
+ */
+struct ms_dir ms_dir_open(int at_fd, const char *path);
+
+/* Advances to the next entry, skipping "." and "..". Returns false at the end or after an error. */
+bool ms_dir_next(struct ms_dir *dir);
+
+/*
+ * Closes the directory. Returns rc if it is already an error. Otherwise returns MS_EIO if the
+ * directory could not be opened or read. label names the directory in the error message.
+ */
+int ms_dir_close(struct ms_dir *dir, int rc, const char *label, struct ms_err *err);
+
+/*
+ * Removes the files in the directory dir_fd whose names satisfy `matches`, or all files if it is
+ * NULL. Continues after a failure, and returns MS_EIO for the first one. label names the directory
+ * in the error message.
+ */
+int ms_dir_remove_files(int dir_fd, bool (*matches)(const char *name), const char *label,
+                        struct ms_err *err);
+
+#endif
