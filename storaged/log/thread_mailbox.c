@@ -1,30 +1,13 @@
 /*
  * The log thread's two mailboxes: requests from the owner, and events for the owner.
  */
-#include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/log.h"
+#include "storaged/disk/event.h"
 #include "storaged/log/thread_private.h"
-
-void log_thread_signal_fd(int fd)
-{
-    uint64_t one = 1;
-    ssize_t n = write(fd, &one, sizeof(one));
-
-    assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
-    (void)n;
-}
-
-void log_thread_reset_fd(int fd)
-{
-    uint64_t count;
-
-    (void)!read(fd, &count, sizeof(count)); /* EAGAIN means that the eventfd was not signaled. */
-}
 
 void log_thread_free_link(struct log_thread_link *link)
 {
@@ -52,7 +35,7 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
     thread->requests.drop_link = true;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_signal_fd(thread->request_fd);
+    event_signal(thread->request_fd);
     return MS_OK;
 }
 
@@ -67,7 +50,7 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     thread->requests.drop_number = ++thread->drops;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    log_thread_signal_fd(thread->request_fd);
+    event_signal(thread->request_fd);
     return thread->drops;
 }
 
@@ -78,7 +61,7 @@ void log_thread_snapshot_done(struct log_thread *thread,
     thread->requests.has_snapshot = true;
     thread->requests.snapshot = *snapshot;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_signal_fd(thread->request_fd);
+    event_signal(thread->request_fd);
 }
 
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause)
@@ -93,7 +76,7 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_signal_fd(thread->request_fd);
+    event_signal(thread->request_fd);
     return true;
 }
 
@@ -103,7 +86,7 @@ void log_thread_set_write_stall(struct log_thread *thread,
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.write_stall = write_stall;
     (void)pthread_mutex_unlock(&thread->lock);
-    log_thread_signal_fd(thread->request_fd);
+    event_signal(thread->request_fd);
 }
 
 int log_thread_fd(const struct log_thread *thread)
@@ -113,7 +96,7 @@ int log_thread_fd(const struct log_thread *thread)
 
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out)
 {
-    log_thread_reset_fd(thread->event_fd);
+    (void)event_reset(thread->event_fd);
     (void)pthread_mutex_lock(&thread->lock);
     *out = thread->events;
     memset(&thread->events, 0, sizeof(thread->events));

@@ -47,12 +47,6 @@ struct log_thread {
     struct log_store_stats last_stats;
 };
 
-/* Signals a mailbox's eventfd. */
-void log_thread_signal_fd(int fd);
-
-/* Resets a mailbox's eventfd. */
-void log_thread_reset_fd(int fd);
-
 /* Closes and frees a link that the log thread never used. `link` may be NULL. */
 void log_thread_free_link(struct log_thread_link *link);
 

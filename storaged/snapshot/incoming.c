@@ -6,11 +6,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "common/log.h"
+#include "storaged/disk/event.h"
 #include "storaged/snapshot/receiver.h"
 
 /*
@@ -105,10 +105,8 @@ static void cancel_receiver(struct snapshot_incoming *in)
 void snapshot_incoming_collect(struct snapshot_incoming *in)
 {
     struct snapshot_receiver_progress state;
-    uint64_t count;
 
-    /* EAGAIN only means that no event was pending. */
-    (void)!read(in->event_fd, &count, sizeof(count));
+    (void)event_reset(in->event_fd);
     if (in->receiver == NULL) {
         return;
     }

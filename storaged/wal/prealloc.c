@@ -19,6 +19,7 @@
 
 #include "common/dir.h"
 #include "storaged/disk/dir.h"
+#include "storaged/disk/event.h"
 
 struct wal_prealloc {
     struct wal_disk disk; /* Private to the preallocation thread. */
@@ -46,19 +47,6 @@ struct wal_prealloc {
     char retired[WAL_PREALLOC_RETIRED_MAX][WAL_NAME_BYTES];
     size_t retired_count;
 };
-
-static void prealloc_signal(struct wal_prealloc *prealloc)
-{
-    uint64_t one = 1;
-    ssize_t n = write(prealloc->event_fd, &one, sizeof(one));
-
-    /*
-     * A write to a non-blocking eventfd fails only if the counter is full, and then the eventfd is
-     * already readable.
-     */
-    assert(n == (ssize_t)sizeof(one) || errno == EAGAIN);
-    (void)n;
-}
 
 /*
  * Returns true if the file has the current segment size. The size changes when the request size
@@ -188,7 +176,7 @@ static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct 
     prealloc->failure = *failure;
     (void)pthread_cond_broadcast(&prealloc->changed);
     (void)pthread_mutex_unlock(&prealloc->lock);
-    prealloc_signal(prealloc);
+    event_signal(prealloc->event_fd);
 }
 
 /*
@@ -398,10 +386,7 @@ int wal_prealloc_event_fd(const struct wal_prealloc *prealloc)
 
 void wal_prealloc_clear(struct wal_prealloc *prealloc)
 {
-    uint64_t count;
-
-    /* EAGAIN means that the eventfd was not signaled. */
-    (void)!read(prealloc->event_fd, &count, sizeof(count));
+    (void)event_reset(prealloc->event_fd);
 }
 
 enum ms_log_space_level wal_prealloc_space(struct wal_prealloc *prealloc, struct ms_err *reason)
