@@ -46,13 +46,15 @@ void ms_file_close(int fd)
     }
 }
 
-ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset)
+/* Reads at *offset, or at the file position if offset is NULL. */
+static ssize_t read_fully(int fd, void *dst, size_t len_bytes, const off_t *offset)
 {
     uint8_t *to = dst;
     size_t done = 0;
 
     while (done < len_bytes) {
-        ssize_t n = pread(fd, to + done, len_bytes - done, offset + (off_t)done);
+        ssize_t n = offset == NULL ? read(fd, to + done, len_bytes - done)
+                                   : pread(fd, to + done, len_bytes - done, *offset + (off_t)done);
 
         if (n < 0 && errno == EINTR) {
             continue;
@@ -66,6 +68,16 @@ ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset)
         done += (size_t)n;
     }
     return (ssize_t)done;
+}
+
+ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset)
+{
+    return read_fully(fd, dst, len_bytes, &offset);
+}
+
+ssize_t ms_file_read(int fd, void *dst, size_t len_bytes)
+{
+    return read_fully(fd, dst, len_bytes, NULL);
 }
 
 bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset)

@@ -33,6 +33,9 @@ void ms_file_close(int fd);
  */
 ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset);
 
+/* Like ms_file_read_at(), but reads at the file position, so it also works on a pipe. */
+ssize_t ms_file_read(int fd, void *dst, size_t len_bytes);
+
 /*
  * Writes len_bytes at offset. Returns false with errno set on failure, in which case part of the
  * data may have been written.

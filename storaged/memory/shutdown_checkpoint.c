@@ -110,8 +110,7 @@ static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *
         }
         (void)XXH3_64bits_update(hash, chunk, wanted);
         if (!ms_file_write_at(copy->to, chunk, wanted, copy->to_at + (off_t)done)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno,
-                            "shutdown checkpoint: cannot write at offset %" PRIu64, done);
+            rc = DISK_IO_ERROR(err, "shutdown checkpoint: cannot write at offset %" PRIu64, done);
             goto out;
         }
         done += wanted;
@@ -167,7 +166,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     (void)unlink(path); /* If this fails, the open() below reports the error. */
     copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (copy.to < 0) {
-        return ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", path);
+        return DISK_IO_ERROR(err, "cannot create %s", path);
     }
     rc = check_space(copy.to, source->len_bytes, err);
     if (rc == MS_OK) {
@@ -176,7 +175,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     if (rc == MS_OK) {
         encode(&header, encoded);
         if (!ms_file_write_at(copy.to, encoded, sizeof(encoded), 0)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot write %s", path);
+            rc = DISK_IO_ERROR(err, "cannot write %s", path);
         }
     }
     (void)close(copy.to);
@@ -218,8 +217,7 @@ static int read_header(int fd, const char *path, struct header *header, struct m
 static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 {
     *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    return *out >= 0 ? MS_OK
-                     : ms_err_set(err, disk_io_status(errno), errno, "cannot create %s", name);
+    return *out >= 0 ? MS_OK : DISK_IO_ERROR(err, "cannot create %s", name);
 }
 
 /*

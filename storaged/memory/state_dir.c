@@ -127,10 +127,8 @@ static void close_all(struct memory_state_dir *dir)
     int *const fds[] = {&dir->marker_fd, &dir->owner_fd, &dir->base.dir_fd, &dir->parent_fd};
 
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
-        if (*fds[i] >= 0) {
-            (void)close(*fds[i]);
-            *fds[i] = -1;
-        }
+        ms_file_close(*fds[i]);
+        *fds[i] = -1;
     }
 }
 
@@ -188,13 +186,10 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
     int rc = MS_EAGAIN;
 
     for (int i = 0; i < LOCK_TRIES && rc == MS_EAGAIN; i++) {
-        if (dir->base.dir_fd >= 0) {
-            (void)close(dir->base.dir_fd);
-            dir->base.dir_fd = -1;
-        }
+        ms_file_close(dir->base.dir_fd);
+        dir->base.dir_fd = -1;
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
-            return ms_err_set(err, disk_io_status(errno), errno, "cannot create directory %s",
-                              dir->base.directory);
+            return DISK_IO_ERROR(err, "cannot create directory %s", dir->base.directory);
         }
         rc = open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
         if (rc == MS_OK) {
@@ -211,8 +206,7 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
             openat(dir->base.dir_fd, MARKER_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
     return dir->marker_fd >= 0 ? MS_OK
-                               : ms_err_set(err, disk_io_status(errno), errno,
-                                            "memory directory: cannot open " MARKER_FILE);
+                               : DISK_IO_ERROR(err, "memory directory: cannot open " MARKER_FILE);
 }
 
 /* ---- validation ---------------------------------------------------------------------------- */
@@ -265,8 +259,7 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
     }
     if (ftruncate(dir->owner_fd, 0) != 0 || !ms_file_write_at(dir->owner_fd, expected, length, 0) ||
         ftruncate(dir->marker_fd, 0) != 0) {
-        return ms_err_set(err, disk_io_status(errno), errno,
-                          "memory directory: cannot write " OWNER_FILE);
+        return DISK_IO_ERROR(err, "memory directory: cannot write " OWNER_FILE);
     }
     return MS_OK;
 }

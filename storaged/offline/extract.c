@@ -31,8 +31,7 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     const struct check_events *events = &extract->check.options->events;
 
     if (!ms_file_write_at(extract->fd, data, len_bytes, extract->written)) {
-        return ms_err_set(err, disk_io_status(errno), errno,
-                          "cannot write the copy of the node's data");
+        return DISK_IO_ERROR(err, "cannot write the copy of the node's data");
     }
     extract->written += (off_t)len_bytes;
     events->progress(events->ctx, "copying", (uint64_t)extract->written, 0);
@@ -128,7 +127,7 @@ static int write_content(struct extract *extract, struct ms_err *err)
     if (extract->check.base == 0) {
         return write_log_only(extract, err);
     }
-    rc = check_path(&extract->check, extract->check.base_name, path, err);
+    rc = node_dirs_path(extract->check.options->config, extract->check.base_name, path, err);
     return rc == MS_OK ? write_state(extract, path, err) : rc;
 }
 

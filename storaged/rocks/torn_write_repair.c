@@ -244,8 +244,7 @@ static int repair_fd(int fd, const char *name, const struct repair_options *opti
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     } else if (rocks_torn_write_find(data, (size_t)st.st_size, options->rule, &at)) {
         if (!options->detect_only && (ftruncate(fd, (off_t)at) != 0 || fsync(fd) != 0)) {
-            rc = ms_err_set(err, disk_io_status(errno), errno, "cannot truncate %s at offset %zu",
-                            name, at);
+            rc = DISK_IO_ERROR(err, "cannot truncate %s at offset %zu", name, at);
         } else {
             *torn = true;
         }

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file.h"
 #include "common/log.h"
 #include "storaged/disk/work_thread.h"
 #include "storaged/snapshot/verify.h"
@@ -25,19 +26,10 @@ struct snapshot_reverify {
     struct snapshot_summary summary;
 };
 
-static bool should_continue(void *ctx, uint64_t read_bytes)
-{
-    const struct snapshot_reverify *reverify = ctx;
-
-    (void)read_bytes;
-    return !atomic_load_explicit(&reverify->thread.cancel, memory_order_relaxed);
-}
-
 static void run(void *ctx)
 {
     struct snapshot_reverify *reverify = ctx;
-    struct snapshot_source source = {
-        .fd = reverify->fd, .on_progress = should_continue, .ctx = reverify};
+    struct snapshot_source source = {.fd = reverify->fd, .cancel = &reverify->thread.cancel};
     char name[SNAPSHOT_NAME_BYTES];
     const struct snapshot_input input = {
         .read = snapshot_source_read, .ctx = &source, .name = name};
@@ -67,10 +59,8 @@ int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err)
 
 static void close_file(struct snapshot_reverify *reverify)
 {
-    if (reverify->fd >= 0) {
-        (void)close(reverify->fd);
-        reverify->fd = -1;
-    }
+    ms_file_close(reverify->fd);
+    reverify->fd = -1;
 }
 
 void snapshot_reverify_destroy(struct snapshot_reverify *reverify)

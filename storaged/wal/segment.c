@@ -54,13 +54,6 @@ bool wal_segment_is_temporary(const char *name)
            strcmp(name + len - (sizeof(WAL_TMP_SUFFIX) - 1), WAL_TMP_SUFFIX) == 0;
 }
 
-static int segment_sys_error(struct ms_err *err, const char *what, const char *name)
-{
-    int failed = errno;
-
-    return ms_err_set(err, disk_io_status(failed), failed, "%s %s", what, name);
-}
-
 static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint64_t to,
                         const char *name, struct ms_err *err)
 {
@@ -78,7 +71,7 @@ static int segment_fill(const struct wal_disk *disk, int fd, uint64_t from, uint
         from += chunk;
     }
     if (rc == MS_OK && disk->io->sync(disk->io->ctx, fd) != 0) {
-        rc = segment_sys_error(err, "cannot sync", name);
+        rc = DISK_IO_ERROR(err, "cannot sync %s", name);
     }
     free(zeros);
     return rc;
@@ -121,14 +114,14 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
     fd = openat(disk->dir_fd, name, O_RDWR | O_CLOEXEC | create | disk_io_open_flags(disk->mode),
                 0600);
     if (fd < 0) {
-        return segment_sys_error(err, "cannot create", name);
+        return DISK_IO_ERROR(err, "cannot create %s", name);
     }
     /*
      * Make the earlier rename to the temporary name durable first. If a crash restored the old
      * name, the new header would appear corrupt.
      */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
-        rc = segment_sys_error(err, "cannot sync the directory of", name);
+        rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", name);
         goto out;
     }
     if (recycle == NULL) {
@@ -149,13 +142,13 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         goto out;
     }
     if (renameat(disk->dir_fd, name, disk->dir_fd, final) != 0) {
-        rc = segment_sys_error(err, "cannot rename the new segment to", final);
+        rc = DISK_IO_ERROR(err, "cannot rename the new segment to %s", final);
         goto out;
     }
     name = final;
     /* Sync the directory. Otherwise a crash could lose the name, and with it the whole segment. */
     if (disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
-        rc = segment_sys_error(err, "cannot sync the directory of", final);
+        rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", final);
         goto out;
     }
     *out = header;
@@ -179,7 +172,7 @@ int wal_segment_retire(const struct wal_disk *disk, uint64_t sequence, char name
         if (errno == ENOENT) {
             return ms_err_set(err, MS_ENOENT, 0, "segment %s does not exist", from);
         }
-        return segment_sys_error(err, "cannot rename retired segment", from);
+        return DISK_IO_ERROR(err, "cannot rename retired segment %s", from);
     }
     return MS_OK;
 }

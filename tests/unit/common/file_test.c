@@ -107,3 +107,17 @@ Test(file, failures_set_errno)
     cr_assert_eq(ms_file_read_at(-1, &byte, 1, 0), -1);
     cr_assert_eq(errno, EBADF);
 }
+
+Test(file, sequential_read_collects_a_pipe_until_its_end)
+{
+    char data[8];
+    int fds[2];
+
+    cr_assert_eq(pipe2(fds, O_DIRECT), 0); /* In packet mode, each read returns one write. */
+    cr_assert_eq(write(fds[1], "ab", 2), 2);
+    cr_assert_eq(write(fds[1], "cd", 2), 2);
+    (void)close(fds[1]);
+    cr_assert_eq(ms_file_read(fds[0], data, sizeof(data)), 4);
+    cr_assert_eq(memcmp(data, "abcd", 4), 0);
+    (void)close(fds[0]);
+}
