@@ -3,6 +3,8 @@
  */
 #include "tests/unit/storaged/engine_fixture.h"
 
+#include "tests/engine_hash.h"
+
 #define CLIENT_ID 77
 
 struct machine {

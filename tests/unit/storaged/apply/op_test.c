@@ -3,6 +3,8 @@
  */
 #include "tests/unit/storaged/op_fixture.h"
 
+#include "tests/engine_hash.h"
+
 /* Asserts the outcome of one compare, using a transaction with empty branches. */
 static void expect_compare(struct machine *machine, struct ms_compare compare, bool holds)
 {

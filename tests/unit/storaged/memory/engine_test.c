@@ -8,6 +8,7 @@
 
 #include "common/kv/memdb.h"
 #include "storaged/memory/private.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
 /* Applies entries until the process is killed. Writes a byte to begun_fd before it starts. */

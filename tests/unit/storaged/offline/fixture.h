@@ -14,6 +14,7 @@
 #include "storaged/offline/restore.h"
 #include "storaged/snapshot/files.h"
 #include "storaged/wal/wal.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/engine_kinds.h"
 

@@ -8,6 +8,7 @@
 
 #include "storaged/apply/revision_bump.h"
 #include "storaged/snapshot/sha256_trailer.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 /*

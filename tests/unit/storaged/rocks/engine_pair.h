@@ -10,6 +10,7 @@
 #include "common/kv/events.h"
 #include "common/kv/range.h"
 #include "storaged/engine/source.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/rocks/random_commands.h"
 
 #define SIDES    2
@@ -369,7 +370,8 @@ static inline void compare_thoroughly(struct pair *pair)
     struct sum records[SIDES] = {{0}};
 
     for (size_t i = 0; i < SIDES; i++) {
-        MUST(engine_records(pair->sides[i].engine, sum_record, &records[i], err));
+        MUST(engine_records_with_prefix(pair->sides[i].engine, NULL, 0, sum_record, &records[i],
+                                        err));
     }
     cr_assert_eq(records[0].hash, records[1].hash);
     for (int i = 0; i < 10; i++) {

@@ -6,6 +6,7 @@
 #define METASTORE_TESTS_UNIT_STORAGED_SNAPSHOT_FIXTURE_H
 
 #include "storaged/snapshot/files.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
 #define SNAPSHOT_FIXTURE_KEYS 400
@@ -175,8 +176,8 @@ static inline void expect_equal(struct engine *a, struct engine *b, uint64_t rev
     MUST(engine_conf(b, conf_b, &bytes_b, err));
     cr_assert_eq(bytes_a, bytes_b);
     cr_assert_eq(memcmp(conf_a, conf_b, bytes_a), 0);
-    MUST(engine_records(a, hash_record, &records_a, err));
-    MUST(engine_records(b, hash_record, &records_b, err));
+    MUST(engine_records_with_prefix(a, NULL, 0, hash_record, &records_a, err));
+    MUST(engine_records_with_prefix(b, NULL, 0, hash_record, &records_b, err));
     cr_assert_eq(records_a, records_b);
 }
 

@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 
 #include "storaged/snapshot/job.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /*

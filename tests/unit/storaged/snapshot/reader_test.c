@@ -11,6 +11,7 @@
 #include "common/le.h"
 #include "storaged/snapshot/chunk.h"
 #include "storaged/snapshot/compress.h"
+#include "tests/engine_hash.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /* ---- corruption ---- */

@@ -1,11 +1,15 @@
 /*
- * Hashes all live keys with their values and metadata in key order, followed by leases and alarms.
+ * Computes a hash of an engine's state, so that tests can compare engines and nodes.
  */
-#include "storaged/engine/hash.h"
+#ifndef METASTORE_TESTS_ENGINE_HASH_H
+#define METASTORE_TESTS_ENGINE_HASH_H
 
 #include <xxhash.h>
 
-static bool hash_kv(void *ctx, const struct ms_kv *kv)
+#include "storaged/engine/engine.h"
+
+/* Adds a key, its value and its metadata to the hash state in ctx. */
+static inline bool engine_hash_kv(void *ctx, const struct ms_kv *kv)
 {
     const uint64_t header[] = {
         kv->key_bytes,    kv->value_bytes, kv->create_revision,
@@ -19,8 +23,9 @@ static bool hash_kv(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-static int hash_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                       size_t value_bytes, struct ms_err *err)
+/* Adds a metadata record to the hash state in ctx. */
+static inline int engine_hash_record(void *ctx, const uint8_t *name, size_t name_bytes,
+                                     const uint8_t *value, size_t value_bytes, struct ms_err *err)
 {
     const uint64_t header[] = {name_bytes, value_bytes};
     XXH3_state_t *state = ctx;
@@ -33,20 +38,25 @@ static int hash_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 /* Hashes the current leases, attachments and alarms. These records have no history. */
-static int hash_records(struct engine *engine, XXH3_state_t *state, struct ms_err *err)
+static inline int engine_hash_records(struct engine *engine, XXH3_state_t *state,
+                                      struct ms_err *err)
 {
     static const uint8_t tags[] = {ENGINE_RECORD_LEASE, ENGINE_RECORD_ATTACHED,
                                    ENGINE_RECORD_ALARMS};
     int rc = MS_OK;
 
     for (size_t i = 0; i < sizeof(tags) && rc == MS_OK; i++) {
-        rc = engine_records_with_prefix(engine, &tags[i], 1, hash_record, state, err);
+        rc = engine_records_with_prefix(engine, &tags[i], 1, engine_hash_record, state, err);
     }
     return rc;
 }
 
-int engine_hash_by_range(struct engine *engine, uint64_t revision, uint64_t *out,
-                         struct ms_err *err)
+/*
+ * Hashes all live keys at a revision, in key order. Equal states give equal hashes on every engine.
+ * For revision 0 (the newest), the hash also covers leases, their attachments and alarms.
+ */
+static inline int engine_hash(struct engine *engine, uint64_t revision, uint64_t *out,
+                              struct ms_err *err)
 {
     const struct ms_scan everything = {.revision = revision};
     XXH3_state_t *state = XXH3_createState();
@@ -56,9 +66,9 @@ int engine_hash_by_range(struct engine *engine, uint64_t revision, uint64_t *out
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory allocating the hash state");
     }
     (void)XXH3_64bits_reset(state);
-    rc = engine_range(engine, &everything, hash_kv, state, err);
+    rc = engine_range(engine, &everything, engine_hash_kv, state, err);
     if (rc == MS_OK && revision == 0) {
-        rc = hash_records(engine, state, err);
+        rc = engine_hash_records(engine, state, err);
     }
     if (rc == MS_OK) {
         *out = XXH3_64bits_digest(state);
@@ -66,3 +76,5 @@ int engine_hash_by_range(struct engine *engine, uint64_t revision, uint64_t *out
     (void)XXH3_freeState(state);
     return rc;
 }
+
+#endif
