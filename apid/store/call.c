@@ -5,17 +5,14 @@
 
 #include "apid/store/private.h"
 
-static struct store_call *call_of(const struct deadline *deadline)
-{
-    return MS_QUEUE_OWNER(deadline->heap_index, struct store_call, heap_index);
-}
-
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
                 size_t bytes)
 {
     assert(call->store == NULL);
+    call->timer.key = call->deadline.ns;
     if (bytes > store->options.calls_bytes_max - store->calls_bytes ||
-        deadlines_add(&store->deadlines, call->deadline, &call->heap_index) != MS_OK) {
+        store->deadlines.count == STORE_CALLS_MAX ||
+        ms_heap_add(&store->deadlines, &call->timer) != MS_OK) {
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return false;
     }
@@ -31,7 +28,7 @@ void call_unlink(struct store_call *call)
     struct store *store = call->store;
 
     call->kind->detach(call);
-    deadlines_remove(&store->deadlines, call->heap_index);
+    ms_heap_remove(&store->deadlines, &call->timer);
     store->calls_bytes -= call->bytes;
     call->store = NULL;
 }
@@ -70,10 +67,10 @@ enum store_status status_of_reject_reason(uint32_t reason)
 
 void call_expire_due(struct store *store, struct ms_instant now)
 {
-    const struct deadline *first;
+    struct ms_heap_node *first;
 
-    while ((first = deadlines_first(&store->deadlines)) != NULL && first->at.ns <= now.ns) {
-        struct store_call *call = call_of(first);
+    while ((first = ms_heap_first(&store->deadlines)) != NULL && first->key <= now.ns) {
+        struct store_call *call = MS_QUEUE_OWNER(first, struct store_call, timer);
 
         call_fail(call, call->kind->timeout_status);
     }

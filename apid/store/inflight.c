@@ -1,10 +1,9 @@
 /*
- * The in-flight table is a chained hash table keyed by sequence number, plus three queues.
+ * The in-flight table is a hash table keyed by sequence number, plus three queues.
  */
 #include "apid/store/inflight.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 static struct inflight_op *op_of_order(struct ms_queue_node *node)
 {
@@ -16,74 +15,57 @@ static struct inflight_op *op_of_send_node(struct ms_queue_node *node)
     return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, send_node);
 }
 
-static struct inflight_op **bucket_of(const struct inflight *table, uint64_t seq)
+/* Sequence numbers are consecutive and clients cannot choose them, so they need no hashing. */
+static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
-    return &table->buckets[seq & table->bucket_mask];
+    (void)table;
+    return MS_QUEUE_OWNER(node, const struct inflight_op, by_seq)->seq;
 }
 
 int inflight_init(struct inflight *table, size_t limit)
 {
-    size_t buckets = 1;
-
     assert(limit > 0);
-    while (buckets < limit) {
-        buckets *= 2;
-    }
-    *table = (struct inflight){.bucket_mask = buckets - 1, .limit = limit, .next_seq = 1};
+    *table = (struct inflight){.limit = limit, .next_seq = 1};
     ms_queue_init(&table->order);
     ms_queue_init(&table->unsent);
     ms_queue_init(&table->sent);
-    table->buckets = calloc(buckets, sizeof(struct inflight_op *));
-    return table->buckets != NULL ? MS_OK : MS_ENOMEM;
+    ms_hash_table_init(&table->by_seq, hash_of);
+    return ms_hash_table_reserve(&table->by_seq, limit);
 }
 
 void inflight_fini(struct inflight *table)
 {
-    free(table->buckets);
-    table->buckets = NULL;
-    table->count = 0;
+    ms_hash_table_fini(&table->by_seq);
 }
 
 int inflight_add(struct inflight *table, struct inflight_op *op)
 {
-    struct inflight_op **bucket;
-
-    if (table->count == table->limit) {
+    if (table->by_seq.count == table->limit) {
         return MS_EFULL;
     }
     *op = (struct inflight_op){.seq = table->next_seq++};
-    bucket = bucket_of(table, op->seq);
-    op->chain = *bucket;
-    *bucket = op;
+    (void)ms_hash_table_add(&table->by_seq, &op->by_seq); /* cannot fail in a reserved table */
     ms_queue_append(&table->order, &op->order);
     ms_queue_append(&table->unsent, &op->send_node);
-    table->count++;
     return MS_OK;
 }
 
 void inflight_remove(struct inflight *table, struct inflight_op *op)
 {
-    struct inflight_op **link = bucket_of(table, op->seq);
-
-    while (*link != op) {
-        assert(*link != NULL);
-        link = &(*link)->chain;
-    }
-    *link = op->chain;
+    ms_hash_table_remove(&table->by_seq, &op->by_seq);
     ms_queue_remove(&op->send_node);
     ms_queue_remove(&op->order);
-    table->count--;
     op->seq = 0;
 }
 
 struct inflight_op *inflight_find(const struct inflight *table, uint64_t seq)
 {
-    struct inflight_op *op = *bucket_of(table, seq);
+    struct ms_hash_node *node = ms_hash_table_find(&table->by_seq, seq);
 
-    while (op != NULL && op->seq != seq) {
-        op = op->chain;
+    while (node != NULL && hash_of(&table->by_seq, node) != seq) {
+        node = node->next;
     }
-    return op;
+    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, by_seq);
 }
 
 uint64_t inflight_ack(const struct inflight *table)

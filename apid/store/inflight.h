@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/hash_table.h"
 #include "common/queue.h"
 #include "common/types.h"
 
@@ -28,16 +29,14 @@ struct inflight_op {
     uint64_t seq; /* 0 while not in a table */
     struct ms_queue_node order;
     struct ms_queue_node send_node; /* node in the `unsent` or `sent` queue */
-    struct inflight_op *chain;
+    struct ms_hash_node by_seq;
     struct ms_instant sent_at; /* time at which the latest copy was sent */
     uint32_t copies;           /* copies sent and not rejected; any of them may still be applied */
     bool sent;
 };
 
 struct inflight {
-    struct inflight_op **buckets;
-    size_t bucket_mask;
-    size_t count;
+    struct ms_hash_table by_seq;
     size_t limit;
     uint64_t next_seq;
     struct ms_queue order;  /* all operations, ordered by seq */

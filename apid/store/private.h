@@ -18,7 +18,6 @@
 #ifndef METASTORE_APID_STORE_PRIVATE_H
 #define METASTORE_APID_STORE_PRIVATE_H
 
-#include "apid/store/deadlines.h"
 #include "apid/store/store.h"
 #include "apid/store/view.h"
 
@@ -38,8 +37,8 @@ struct store {
     struct worker_link storaged;
     struct ms_result_writer payload_copy; /* private copy of the result that is being decoded */
 
-    struct deadlines deadlines; /* deadlines of all pending calls */
-    size_t calls_bytes;         /* memory held by pending calls */
+    struct ms_heap deadlines; /* all pending calls, earliest deadline first */
+    size_t calls_bytes;       /* memory held by pending calls */
 
     struct inflight proposals;
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */

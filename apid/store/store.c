@@ -27,7 +27,7 @@ void store_pump(struct store *store, struct ms_instant now)
 
 int store_next_due_ms(const struct store *store, struct ms_instant now)
 {
-    const struct deadline *first = deadlines_first(&store->deadlines);
+    const struct ms_heap_node *first = ms_heap_first(&store->deadlines);
     struct ms_instant due;
     struct ms_instant repeat;
     uint64_t left_ns;
@@ -39,7 +39,7 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     if (store->view.scheduler.count > 0) {
         return 0;
     }
-    due = first->at;
+    due.ns = first->key;
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
     }
@@ -75,7 +75,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_queue_init(&store->backups_unsent);
     ms_queue_init(&store->backups_sent);
     reads_init(store);
-    if (deadlines_init(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
+    if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->remote, STORE_CALLS_MAX) != MS_OK) {
         store_destroy(store);
@@ -97,7 +97,7 @@ void store_destroy(struct store *store)
     ms_result_writer_fini(&store->payload_copy);
     inflight_fini(&store->remote);
     inflight_fini(&store->proposals);
-    deadlines_fini(&store->deadlines);
+    ms_heap_fini(&store->deadlines);
     free(store);
 }
 

@@ -28,6 +28,7 @@
 #include "apid/store/inflight.h"
 #include "common/clock.h"
 #include "common/config/config.h"
+#include "common/heap.h"
 #include "common/ipc/link.h"
 #include "common/ipc/metrics.h"
 #include "common/ipc/status_page.h"
@@ -97,8 +98,8 @@ struct store_call {
     /* The remaining fields are private to the store. */
     struct store *store; /* NULL unless the call is pending */
     const struct store_call_kind *kind;
-    size_t heap_index; /* position in the deadline heap */
-    size_t bytes;      /* memory charged to this call */
+    struct ms_heap_node timer; /* node in the deadline heap */
+    size_t bytes;              /* memory charged to this call */
 };
 
 /* ---- proposals --------------------------------------------------------------------------------*/

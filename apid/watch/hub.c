@@ -5,7 +5,6 @@
 #include <assert.h>
 #include <limits.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "apid/watch/private.h"
 
@@ -25,7 +24,7 @@ static bool has_key(const struct watch *watch, const struct ms_kv *kv)
 }
 
 /* Returns the first watch on exactly this key in the hash chain that starts at `node`, or NULL. */
-static struct watch *next_of_key(struct hash_table_node *node, const struct ms_kv *kv)
+static struct watch *next_of_key(struct ms_hash_node *node, const struct ms_kv *kv)
 {
     for (; node != NULL; node = node->next) {
         struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_key);
@@ -39,7 +38,12 @@ static struct watch *next_of_key(struct hash_table_node *node, const struct ms_k
 
 static struct watch *first_of_key(const struct watch_hub *hub, const struct ms_kv *kv)
 {
-    return next_of_key(hash_table_find(&hub->by_key, watches_hash_key(hub, kv->key, kv->key_bytes)),
+    const struct ms_hash_table *table = &hub->by_key;
+
+    if (table->count == 0) {
+        return NULL; /* Avoid the cost of hashing. */
+    }
+    return next_of_key(ms_hash_table_find(table, ms_hash_table_hash(table, kv->key, kv->key_bytes)),
                        kv);
 }
 
@@ -411,10 +415,6 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the watch hub");
     }
     hub->options = *options;
-    if (getrandom(&hub->seed, sizeof(hub->seed), 0) != (ssize_t)sizeof(hub->seed)) {
-        hub->seed = ms_clock_now().ns;
-    }
-    interval_tree_init(&hub->ranges, hub->seed);
     ms_queue_init(&hub->open);
     ms_queue_init(&hub->ready);
     ms_queue_init(&hub->waiting);
@@ -430,7 +430,7 @@ void watch_destroy(struct watch_hub *hub)
     if (hub == NULL) {
         return;
     }
-    hash_table_fini(&hub->by_key);
-    hash_table_fini(&hub->by_id);
+    ms_hash_table_fini(&hub->by_key);
+    ms_hash_table_fini(&hub->by_id);
     free(hub);
 }

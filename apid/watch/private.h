@@ -14,10 +14,10 @@
 #ifndef METASTORE_APID_WATCH_PRIVATE_H
 #define METASTORE_APID_WATCH_PRIVATE_H
 
-#include "apid/watch/hash_table.h"
 #include "apid/watch/interval_tree.h"
 #include "apid/watch/slab.h"
 #include "apid/watch/watch.h"
+#include "common/hash_table.h"
 #include "common/ipc/metrics.h"
 
 /*
@@ -79,10 +79,10 @@ struct watch_interval {
 
 /* A watch on a key or range. Keep this struct small, because there may be millions. */
 struct watch {
-    struct hash_table_node by_id;
+    struct ms_hash_node by_id;
     union {
-        struct hash_table_node by_key; /* Used by a watch on a single key. */
-        struct watch_interval *range;  /* Used by a watch on a range. Owned. */
+        struct ms_hash_node by_key;   /* Used by a watch on a single key. */
+        struct watch_interval *range; /* Used by a watch on a range. Owned. */
     };
     struct ms_queue_node node; /* Links the watch into stream->watches. */
     struct watch_stream *stream;
@@ -125,11 +125,10 @@ struct reader {
 struct watch_hub {
     struct watch_options options;
 
-    struct hash_table by_key;
-    struct hash_table by_id;
+    struct ms_hash_table by_key;
+    struct ms_hash_table by_id;
     struct interval_tree ranges;
     struct slab slab; /* Allocator for struct watch. */
-    uint64_t seed;
 
     /* State for reading new events. */
     struct store_history history;
@@ -294,9 +293,6 @@ void watches_destroy(struct watch *watch);
 
 /* Returns the stream's watch with this id, or NULL. */
 struct watch *watches_find(const struct watch_stream *stream, int64_t id);
-
-/* Returns the hash of a key in hub->by_key. */
-uint64_t watches_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes);
 
 /* Returns true if the watch's filters exclude the event. */
 bool watch_ignores(const struct watch *watch, const struct ms_event *event);

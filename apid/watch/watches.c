@@ -4,46 +4,42 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <xxhash.h>
-
 #include "apid/watch/private.h"
-
-uint64_t watches_hash_key(const struct watch_hub *hub, const uint8_t *key, size_t key_bytes)
-{
-    return XXH3_64bits_withSeed(key, key_bytes, hub->seed);
-}
 
 static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
 {
     const uint64_t name[] = {(uintptr_t)stream, (uint64_t)id};
 
-    return XXH3_64bits_withSeed(name, sizeof(name), stream->hub->seed);
+    return ms_hash_table_hash(&stream->hub->by_id, name, sizeof(name));
 }
 
-static uint64_t hash_by_id(const struct hash_table_node *node)
+static uint64_t hash_by_id(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
     const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_id);
 
+    (void)table;
     return hash_id(watch->stream, watch->id);
 }
 
-static uint64_t hash_by_key(const struct hash_table_node *node)
+static uint64_t hash_by_key(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
     const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_key);
 
-    return watches_hash_key(watch->stream->hub, watch->data, watch->key_bytes);
+    return ms_hash_table_hash(table, watch->data, watch->key_bytes);
 }
 
 void watches_init(struct watch_hub *hub)
 {
     slab_init(&hub->slab);
-    hash_table_init(&hub->by_key, hash_by_key);
-    hash_table_init(&hub->by_id, hash_by_id);
+    ms_hash_table_init(&hub->by_key, hash_by_key);
+    ms_hash_table_init(&hub->by_id, hash_by_id);
+    /* The tree needs a seed that clients cannot guess. Derive it from a table's secret. */
+    interval_tree_init(&hub->ranges, ms_hash_table_hash(&hub->by_id, "", 0));
 }
 
 struct watch *watches_find(const struct watch_stream *stream, int64_t id)
 {
-    struct hash_table_node *node = hash_table_find(&stream->hub->by_id, hash_id(stream, id));
+    struct ms_hash_node *node = ms_hash_table_find(&stream->hub->by_id, hash_id(stream, id));
 
     for (; node != NULL; node = node->next) {
         struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_id);
@@ -66,7 +62,7 @@ static int add_keys(struct watch_hub *hub, struct watch *watch)
     const struct ms_key_range range = watch_range(watch);
 
     if (ms_key_range_is_single(&range)) {
-        return hash_table_add(&hub->by_key, &watch->by_key);
+        return ms_hash_table_add(&hub->by_key, &watch->by_key);
     }
     watch->range = malloc(sizeof(*watch->range));
     if (watch->range == NULL) {
@@ -80,7 +76,7 @@ static int add_keys(struct watch_hub *hub, struct watch *watch)
 static void remove_keys(struct watch_hub *hub, struct watch *watch)
 {
     if (watch->end_bytes == 0) {
-        hash_table_remove(&hub->by_key, &watch->by_key);
+        ms_hash_table_remove(&hub->by_key, &watch->by_key);
     } else {
         interval_tree_remove(&hub->ranges, &watch->range->node);
         free(watch->range);
@@ -121,7 +117,7 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
         slab_free(&hub->slab, watch, bytes);
         return NULL;
     }
-    if (hash_table_add(&hub->by_id, &watch->by_id) != MS_OK) {
+    if (ms_hash_table_add(&hub->by_id, &watch->by_id) != MS_OK) {
         remove_keys(hub, watch);
         slab_free(&hub->slab, watch, bytes);
         return NULL;
@@ -137,7 +133,7 @@ void watches_destroy(struct watch *watch)
 {
     struct watch_hub *hub = watch->stream->hub;
 
-    hash_table_remove(&hub->by_id, &watch->by_id);
+    ms_hash_table_remove(&hub->by_id, &watch->by_id);
     remove_keys(hub, watch);
     ms_queue_remove(&watch->node);
     hub->watch_count--;

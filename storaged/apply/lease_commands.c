@@ -9,6 +9,7 @@
 
 #include <xxhash.h>
 
+#include "common/array.h"
 #include "storaged/apply/private.h"
 
 /* ---- grant, renew and checkpoint ---- */
@@ -243,23 +244,6 @@ static void drop_upper_half(struct key_batch *key_batch, uint8_t *scratch)
     }
 }
 
-static int reserve_item(struct key_batch *key_batch)
-{
-    size_t capacity = key_batch->capacity == 0 ? 256 : 2 * key_batch->capacity;
-    struct attached *items;
-
-    if (key_batch->count < key_batch->capacity) {
-        return MS_OK;
-    }
-    items = reallocarray(key_batch->items, capacity, sizeof(items[0]));
-    if (items == NULL) {
-        return MS_ENOMEM;
-    }
-    key_batch->items = items;
-    key_batch->capacity = capacity;
-    return MS_OK;
-}
-
 static bool on_attached(void *ctx, const struct ms_kv *kv)
 {
     struct key_batch *key_batch = ctx;
@@ -276,7 +260,7 @@ static bool on_attached(void *ctx, const struct ms_kv *kv)
             return true;
         }
     }
-    if (reserve_item(key_batch) != MS_OK) {
+    if (MS_ARRAY_RESERVE(&key_batch->items, &key_batch->capacity, key_batch->count + 1) != MS_OK) {
         key_batch->failed = true;
         return false;
     }

@@ -10,13 +10,14 @@
 #include "common/be.h"
 #include "common/kv/command.h"
 #include "common/le.h"
+#include "common/queue.h"
 
 #define LEASE_NAME_BYTES    9
 #define LEASE_VALUE_BYTES   32
 #define ATTACHED_NAME_BYTES 21
 
 struct lease_table {
-    struct id_table by_id;
+    struct ms_hash_table by_id;
     const struct lease_table_listener *listener;
 };
 
@@ -27,21 +28,22 @@ int lease_table_create(struct lease_table **out)
     if (lease_table == NULL) {
         return MS_ENOMEM;
     }
+    ms_hash_table_init(&lease_table->by_id, ms_hash_of_id);
     *out = lease_table;
     return MS_OK;
 }
 
-static void free_lease(void *ctx, struct id_node *node)
+static void free_lease(void *ctx, struct ms_hash_node *node)
 {
     (void)ctx;
-    free(ID_TABLE_OWNER(node, struct lease, node));
+    free(MS_QUEUE_OWNER(node, struct lease, node.link));
 }
 
 void lease_table_destroy(struct lease_table *lease_table)
 {
     if (lease_table != NULL) {
-        id_table_each(&lease_table->by_id, free_lease, NULL);
-        id_table_fini(&lease_table->by_id);
+        ms_hash_table_each(&lease_table->by_id, free_lease, NULL);
+        ms_hash_table_fini(&lease_table->by_id);
         free(lease_table);
     }
 }
@@ -59,9 +61,9 @@ size_t lease_table_count(const struct lease_table *lease_table)
 
 static struct lease *find(const struct lease_table *lease_table, uint64_t id)
 {
-    struct id_node *node = id_table_find(&lease_table->by_id, id);
+    struct ms_id_node *node = ms_hash_table_find_id(&lease_table->by_id, id);
 
-    return node == NULL ? NULL : ID_TABLE_OWNER(node, struct lease, node);
+    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct lease, node);
 }
 
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id)
@@ -74,11 +76,11 @@ struct each {
     void *ctx;
 };
 
-static void on_each(void *ctx, struct id_node *node)
+static void on_each(void *ctx, struct ms_hash_node *node)
 {
     const struct each *each = ctx;
 
-    each->visit(each->ctx, ID_TABLE_OWNER(node, struct lease, node));
+    each->visit(each->ctx, MS_QUEUE_OWNER(node, struct lease, node.link));
 }
 
 void lease_table_each(const struct lease_table *lease_table,
@@ -86,7 +88,7 @@ void lease_table_each(const struct lease_table *lease_table,
 {
     struct each each = {visit, ctx};
 
-    id_table_each(&lease_table->by_id, on_each, &each);
+    ms_hash_table_each(&lease_table->by_id, on_each, &each);
 }
 
 struct listing {
@@ -192,7 +194,7 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
         return ms_err_set(err, MS_ECORRUPT, 0,
                           "a lease record has an invalid id or TTL, or exceeds the lease limit");
     }
-    if (id_table_add(&lease_table->by_id, &lease->node) != MS_OK) {
+    if (ms_hash_table_add(&lease_table->by_id, &lease->node.link) != MS_OK) {
         free(lease);
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
@@ -215,11 +217,12 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
     struct lease *copy = malloc(sizeof(*copy));
 
     assert(lease_table->by_id.count < LEASES_MAX && lease->node.id != 0);
+    assert(find(lease_table, lease->node.id) == NULL);
     if (copy == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
     *copy = *lease;
-    if (id_table_add(&lease_table->by_id, &copy->node) != MS_OK) {
+    if (ms_hash_table_add(&lease_table->by_id, &copy->node.link) != MS_OK) {
         free(copy);
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
@@ -254,7 +257,7 @@ int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, u
     uint8_t name[LEASE_NAME_BYTES];
 
     assert(lease != NULL);
-    id_table_remove(&lease_table->by_id, &lease->node);
+    ms_hash_table_remove(&lease_table->by_id, &lease->node.link);
     free(lease);
     if (lease_table->listener != NULL) {
         lease_table->listener->removed(lease_table->listener->ctx, id);

@@ -30,9 +30,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/hash_table.h"
 #include "common/kv/kv.h"
 #include "common/types.h"
-#include "storaged/apply/id_table.h"
 #include "storaged/engine/engine.h"
 
 #define LEASE_RECORD_FORMAT 1
@@ -41,7 +41,7 @@
 #define LEASES_MAX 1000000
 
 struct lease {
-    struct id_node node; /* node.id is the lease id */
+    struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
     uint64_t remaining_s;     /* remaining time at the last checkpoint; 0 means the full TTL */
     raft_index renewal_index; /* log index of the grant or the last renewal */
@@ -83,7 +83,10 @@ size_t lease_table_count(const struct lease_table *lease_table);
  */
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id);
 
-/* Calls visit for each lease in unspecified order. */
+/*
+ * Calls visit for each lease. The order differs between members and between runs, so nothing that
+ * is replicated or persisted may depend on it.
+ */
 void lease_table_each(const struct lease_table *lease_table,
                       void (*visit)(void *ctx, const struct lease *lease), void *ctx);
 

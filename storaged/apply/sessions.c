@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "storaged/apply/sessions_private.h"
 
 /* ---- changes to be flushed ----------------------------------------------------------------- */
@@ -14,22 +15,8 @@
 /* Reserves space for `more` additional changes, so that add_change() cannot fail. */
 static int reserve_changes(struct sessions *sessions, size_t more)
 {
-    size_t capacity = sessions->changed_capacity;
-    struct session_chunk_name *grown;
-
-    if (capacity - sessions->changed_count >= more) {
-        return MS_OK;
-    }
-    while (capacity - sessions->changed_count < more) {
-        capacity = capacity == 0 ? SESSIONS_CHUNKS_MAX : 2 * capacity;
-    }
-    grown = realloc(sessions->changed, capacity * sizeof(*grown));
-    if (grown == NULL) {
-        return MS_ENOMEM;
-    }
-    sessions->changed = grown;
-    sessions->changed_capacity = capacity;
-    return MS_OK;
+    return MS_ARRAY_RESERVE(&sessions->changed, &sessions->changed_capacity,
+                            sessions->changed_count + more);
 }
 
 static void add_change(struct sessions *sessions, uint64_t client_id, uint64_t number)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/le.h"
 
@@ -36,18 +37,10 @@ static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
 
 static int reserve_value(struct suffix_writer *suffix_writer, size_t bytes)
 {
-    uint8_t *grown;
-
-    if (bytes <= suffix_writer->capacity) {
-        return MS_OK;
-    }
-    grown = realloc(suffix_writer->value, bytes);
-    if (grown == NULL) {
+    if (MS_ARRAY_RESERVE(&suffix_writer->value, &suffix_writer->capacity, bytes) != MS_OK) {
         return ms_err_set(suffix_writer->err, MS_ENOMEM, 0,
                           "out of memory while copying a log entry into the backup");
     }
-    suffix_writer->value = grown;
-    suffix_writer->capacity = bytes;
     return MS_OK;
 }
 

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
+
 void wal_state_init(struct log_state *state)
 {
     *state = (struct log_state){.first_index = 1};
@@ -142,42 +144,15 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
     return MS_OK;
 }
 
-static int grow(void **array, size_t *capacity, size_t wanted, size_t element_bytes,
-                struct ms_err *err)
-{
-    size_t new_capacity = *capacity == 0 ? 64 : *capacity * 2;
-    void *grown;
-
-    if (wanted <= *capacity) {
-        return MS_OK;
-    }
-    if (new_capacity < wanted) {
-        new_capacity = wanted;
-    }
-    grown = reallocarray(*array, new_capacity, element_bytes);
-    if (grown == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a WAL segment index");
-    }
-    *array = grown;
-    *capacity = new_capacity;
-    return MS_OK;
-}
-
 int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err)
 {
-    void *places = segment_index->locations;
-    void *confs = segment_index->confs;
-    int rc = grow(&places, &segment_index->location_capacity, segment_index->location_count + 1,
-                  sizeof(*segment_index->locations), err);
-
-    segment_index->locations = places;
-    if (rc == MS_OK) {
-        rc = grow(&confs, &segment_index->conf_capacity,
-                  segment_index->conf_count + WAL_BATCH_CONFS_MAX, sizeof(*segment_index->confs),
-                  err);
-        segment_index->confs = confs;
+    if (MS_ARRAY_RESERVE(&segment_index->locations, &segment_index->location_capacity,
+                         segment_index->location_count + 1) != MS_OK ||
+        MS_ARRAY_RESERVE(&segment_index->confs, &segment_index->conf_capacity,
+                         segment_index->conf_count + WAL_BATCH_CONFS_MAX) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a WAL segment index");
     }
-    return rc;
+    return MS_OK;
 }
 
 void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/dir.h"
 #include "storaged/wal/private.h"
 #include "storaged/wal/scan.h"
@@ -34,15 +35,8 @@ int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err)
 
 static int list_add(struct wal_segment_list *list, uint64_t sequence, struct ms_err *err)
 {
-    if (list->count == list->capacity) {
-        size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
-        struct wal_segment_file *grown = reallocarray(list->files, capacity, sizeof(*grown));
-
-        if (grown == NULL) {
-            return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the WAL segment list");
-        }
-        list->files = grown;
-        list->capacity = capacity;
+    if (MS_ARRAY_RESERVE(&list->files, &list->capacity, list->count + 1) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the WAL segment list");
     }
     list->files[list->count++] = (struct wal_segment_file){.header = {.sequence = sequence}};
     return MS_OK;

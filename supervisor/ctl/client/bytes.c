@@ -6,6 +6,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/array.h"
+
 #define READ_BYTES 65536
 
 struct bytes bytes_of(const char *text)
@@ -33,15 +35,9 @@ int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
         return ms_err_set(err, MS_ERANGE, 0, "input exceeds the limit of %zu bytes",
                           buffer->limit_bytes);
     }
-    if (more.len_bytes >= buffer->capacity_bytes - buffer->end) {
-        const size_t capacity_bytes = 2 * (buffer->end + more.len_bytes) + 1;
-        char *data = realloc(buffer->data, capacity_bytes);
-
-        if (data == NULL) {
-            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-        }
-        buffer->data = data;
-        buffer->capacity_bytes = capacity_bytes;
+    if (MS_ARRAY_RESERVE(&buffer->data, &buffer->capacity_bytes,
+                         buffer->end + more.len_bytes + 1) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
     memcpy(buffer->data + buffer->end, more.data, more.len_bytes);
     buffer->end += more.len_bytes;

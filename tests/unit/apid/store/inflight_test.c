@@ -222,7 +222,7 @@ Test(inflight, agrees_with_a_model)
             }
         }
         cr_assert_eq(inflight_ack(&table), lowest);
-        cr_assert_eq(table.count, count);
+        cr_assert_eq(table.by_seq.count, count);
     }
     send_all(&table);
     inflight_fini(&table);

@@ -1,0 +1,33 @@
+/*
+ * Grows an array by doubling its capacity.
+ */
+#include "common/array.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Approximate size of an array's first allocation. */
+#define INITIAL_BYTES 4096
+
+int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_bytes)
+{
+    size_t count = *capacity > 0 ? *capacity : (INITIAL_BYTES + item_bytes - 1) / item_bytes;
+    void *array;
+
+    if (wanted > SIZE_MAX / 2) {
+        return MS_ENOMEM;
+    }
+    while (count < wanted) {
+        count *= 2;
+    }
+    /* The caller's pointer can have any object type, so it is accessed as bytes. */
+    memcpy(&array, items, sizeof(array));
+    array = reallocarray(array, count, item_bytes);
+    if (array == NULL) {
+        return MS_ENOMEM;
+    }
+    memcpy(items, &array, sizeof(array));
+    *capacity = count;
+    return MS_OK;
+}

@@ -1,0 +1,92 @@
+/*
+ * Intrusive hash table for up to millions of entries.
+ *
+ * The table grows by one bucket at a time (linear hashing; Litwin, VLDB 1980), so no insertion has
+ * to rehash the whole table. Nodes are embedded in the caller's objects. Several nodes may have the
+ * same hash, and the caller compares the keys.
+ *
+ * A key that a client can choose must be hashed with ms_hash_table_hash(). Otherwise the client
+ * could send keys that all collide and make every lookup linear (hash flooding). That hash differs
+ * between tables and between runs, so nothing that is replicated or persisted may depend on a hash
+ * value or on the order of iteration.
+ */
+#ifndef METASTORE_COMMON_HASH_TABLE_H
+#define METASTORE_COMMON_HASH_TABLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+struct ms_hash_table;
+
+struct ms_hash_node {
+    struct ms_hash_node *next; /* Next node in the same bucket, or NULL. */
+    /* Previous node in the bucket. Makes removal O(1) even when many nodes share a hash. */
+    struct ms_hash_node *prev;
+};
+
+/* Returns the hash of a node's key. It must not change while the node is in the table. */
+typedef uint64_t ms_hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node);
+
+struct ms_hash_table {
+    ms_hash_of *hash_of;
+    struct ms_hash_node **buckets; /* Owned. */
+    size_t capacity;               /* Allocated number of buckets. */
+    size_t base;      /* Number of buckets at the start of this doubling round; a power of two. */
+    size_t split;     /* Number of buckets split in this round. base + split buckets are in use. */
+    size_t count;     /* Number of nodes. */
+    bool is_reserved; /* If false, the buckets are freed whenever the table becomes empty. */
+    uint8_t secret[16]; /* Random key of the hash function. */
+};
+
+/* Initializes an empty table and draws its secret. Does not allocate. */
+void ms_hash_table_init(struct ms_hash_table *table, ms_hash_of *hash_of);
+
+/* Frees the buckets, but not the nodes. The table is empty afterwards and can be used again. */
+void ms_hash_table_fini(struct ms_hash_table *table);
+
+/*
+ * Allocates buckets for count nodes in a newly initialized table. Until ms_hash_table_fini(),
+ * insertions then never fail, and they do not allocate while the table holds at most count nodes.
+ * Returns MS_ENOMEM on failure.
+ */
+int ms_hash_table_reserve(struct ms_hash_table *table, size_t count);
+
+/* Returns the SipHash-2-4 of a key under the table's secret. */
+uint64_t ms_hash_table_hash(const struct ms_hash_table *table, const void *key, size_t key_bytes);
+
+/* Inserts a node. Can fail, with MS_ENOMEM, only if the table is empty and not reserved. */
+int ms_hash_table_add(struct ms_hash_table *table, struct ms_hash_node *node);
+
+/* Removes a node, which must be in the table. */
+void ms_hash_table_remove(struct ms_hash_table *table, struct ms_hash_node *node);
+
+/*
+ * Returns the first node in the bucket for this hash, or NULL. The caller follows `next` and
+ * compares keys.
+ */
+struct ms_hash_node *ms_hash_table_find(const struct ms_hash_table *table, uint64_t hash);
+
+/*
+ * Calls visit for each node in an unpredictable order. visit must not modify the table. It may free
+ * the node if ms_hash_table_fini() is called next.
+ */
+void ms_hash_table_each(const struct ms_hash_table *table,
+                        void (*visit)(void *ctx, struct ms_hash_node *node), void *ctx);
+
+/* ---- tables keyed by a 64-bit id ---- */
+
+struct ms_id_node {
+    struct ms_hash_node link; /* Pass this to ms_hash_table_add() and ms_hash_table_remove(). */
+    uint64_t id;
+};
+
+/* The ms_hash_of function for a table of struct ms_id_node. Clients may choose the ids. */
+uint64_t ms_hash_of_id(const struct ms_hash_table *table, const struct ms_hash_node *node);
+
+/* Returns the node with this id, or NULL. The table must use ms_hash_of_id(). */
+struct ms_id_node *ms_hash_table_find_id(const struct ms_hash_table *table, uint64_t id);
+
+#endif

@@ -1,0 +1,61 @@
+/*
+ * Intrusive binary min-heap, for use as a priority queue.
+ *
+ * The node is embedded in the caller's object and tracks its own position, so any node can be
+ * removed or given a new key in logarithmic time. The heap never frees a node.
+ */
+#ifndef METASTORE_COMMON_HEAP_H
+#define METASTORE_COMMON_HEAP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+struct ms_heap_node {
+    uint64_t key; /* set by the caller; the node with the lowest key comes first */
+    size_t index; /* position in ms_heap.nodes */
+};
+
+/* A zeroed struct is an empty heap. */
+struct ms_heap {
+    struct ms_heap_node **nodes; /* owned; callers may iterate over it */
+    size_t count;
+    size_t capacity;
+    /*
+     * Orders two nodes that have equal keys: returns true if a comes first. If it is NULL, their
+     * order is unspecified.
+     */
+    bool (*break_tie)(const void *ctx, const struct ms_heap_node *a, const struct ms_heap_node *b);
+    const void *ctx;
+};
+
+/* Frees the array, but not the nodes. The heap is empty afterwards and can be used again. */
+void ms_heap_fini(struct ms_heap *heap);
+
+/*
+ * Allocates space for count nodes, so that ms_heap_add() cannot fail until the heap holds that
+ * many. Returns MS_ENOMEM on failure.
+ */
+int ms_heap_reserve(struct ms_heap *heap, size_t count);
+
+/* Adds a node whose key is set. Returns MS_ENOMEM if the heap cannot grow. */
+int ms_heap_add(struct ms_heap *heap, struct ms_heap_node *node);
+
+/* Removes a node, which must be in the heap. */
+void ms_heap_remove(struct ms_heap *heap, struct ms_heap_node *node);
+
+/* Changes the key of a node, which must be in the heap. */
+void ms_heap_set_key(struct ms_heap *heap, struct ms_heap_node *node, uint64_t key);
+
+/* Restores the order, in linear time, after the caller has assigned to the keys directly. */
+void ms_heap_rebuild(struct ms_heap *heap);
+
+/* Returns the first node without removing it, or NULL if the heap is empty. */
+static inline struct ms_heap_node *ms_heap_first(const struct ms_heap *heap)
+{
+    return heap->count > 0 ? heap->nodes[0] : NULL;
+}
+
+#endif
