@@ -1,5 +1,7 @@
 #include "common/decimal.h"
 
+#include <string.h>
+
 bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out)
 {
     uint64_t value = 0;
@@ -17,4 +19,17 @@ bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out)
     }
     *out = value;
     return true;
+}
+
+size_t ms_decimal_format(uint64_t value, char *dst)
+{
+    char digits[20];
+    size_t first = sizeof(digits);
+
+    do {
+        digits[--first] = (char)('0' + value % 10);
+        value /= 10;
+    } while (value > 0);
+    memcpy(dst, digits + first, sizeof(digits) - first);
+    return sizeof(digits) - first;
 }

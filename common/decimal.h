@@ -1,5 +1,5 @@
 /*
- * Strict parsing of unsigned decimal numbers.
+ * Strict parsing and fast formatting of unsigned decimal numbers.
  */
 #ifndef METASTORE_COMMON_DECIMAL_H
 #define METASTORE_COMMON_DECIMAL_H
@@ -13,5 +13,10 @@
  * empty, contains any other character (including a sign or space), or overflows uint64_t.
  */
 bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out);
+
+/*
+ * Writes the digits of value, at most 20, to dst without a terminating NUL. Returns their number.
+ */
+size_t ms_decimal_format(uint64_t value, char *dst);
 
 #endif

@@ -20,6 +20,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/json.h"
+#include "common/utf8.h"
 
 /* Must not exceed PIPE_BUF, so that writes to a pipe are atomic and lines do not interleave. */
 #define LINE_BYTES 4096
@@ -29,8 +31,6 @@
  * newline.
  */
 #define LINE_END_BYTES 32
-
-#define CODE_POINT_INVALID UINT32_MAX
 
 struct line {
     char bytes[LINE_BYTES];
@@ -123,95 +123,35 @@ static void put_end(struct line *line, const char *text)
     line->used_bytes += len_bytes;
 }
 
-/*
- * Returns the code point at text, which must not be empty, and sets *len_bytes to its length. For
- * an invalid sequence (RFC 3629: stray or missing continuation byte, overlong form, surrogate, too
- * large), returns CODE_POINT_INVALID with a length of 1.
+/* Returns true if a logfmt value is empty, or has a separator or a character that needs escaping.
  */
-static uint32_t next_code_point(const char *text, size_t *len_bytes)
-{
-    static const uint32_t smallest[] = {0, 0, 0x80, 0x800, 0x10000};
-    const uint8_t *bytes = (const uint8_t *)text;
-    size_t count;
-    uint32_t point;
-
-    *len_bytes = 1;
-    if (bytes[0] < 0x80) {
-        return bytes[0];
-    }
-    if ((bytes[0] & 0xe0) == 0xc0) {
-        count = 2;
-        point = bytes[0] & 0x1f;
-    } else if ((bytes[0] & 0xf0) == 0xe0) {
-        count = 3;
-        point = bytes[0] & 0x0f;
-    } else if ((bytes[0] & 0xf8) == 0xf0) {
-        count = 4;
-        point = bytes[0] & 0x07;
-    } else {
-        return CODE_POINT_INVALID;
-    }
-    for (size_t i = 1; i < count; i++) {
-        if ((bytes[i] & 0xc0) != 0x80) { /* also stops at the terminating NUL */
-            return CODE_POINT_INVALID;
-        }
-        point = point << 6 | (bytes[i] & 0x3f);
-    }
-    if (point < smallest[count] || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) {
-        return CODE_POINT_INVALID;
-    }
-    *len_bytes = count;
-    return point;
-}
-
-/* Returns true for C0 and C1 control characters, which a terminal could interpret as commands. */
-static bool is_control(uint32_t point)
-{
-    return point < 0x20 || (point >= 0x7f && point <= 0x9f);
-}
-
 static bool needs_quotes(const char *text)
 {
-    size_t len_bytes;
+    const size_t len_bytes = strlen(text);
 
-    if (*text == '\0') {
-        return true;
-    }
-    for (; *text != '\0'; text += len_bytes) {
-        uint32_t point = next_code_point(text, &len_bytes);
-
-        if (point == ' ' || point == '"' || point == '=' || point == '\\' || is_control(point) ||
-            point == CODE_POINT_INVALID) {
-            return true;
-        }
-    }
-    return false;
+    return len_bytes == 0 || strpbrk(text, " =") != NULL ||
+           ms_json_escape(text, len_bytes, MS_JSON_TERMINAL, NULL) != len_bytes;
 }
 
+/* Appends text one character at a time, so that truncation never splits a character or an escape.
+ */
 static void put_escaped(struct line *line, const char *text)
 {
-    size_t len_bytes;
-    char escape[8];
+    const char *end = text + strlen(text);
 
-    for (; *text != '\0' && !line->truncated; text += len_bytes) {
-        uint32_t point = next_code_point(text, &len_bytes);
+    while (text < end && !line->truncated) {
+        const size_t valid_bytes = ms_utf8_sequence((const uint8_t *)text, (size_t)(end - text));
+        const size_t len_bytes = valid_bytes > 0 ? valid_bytes : 1;
+        char escape[MS_JSON_ESCAPED_BYTES(1)];
 
-        if (point == '"' || point == '\\') {
-            (void)snprintf(escape, sizeof(escape), "\\%c", (char)point);
-            put_text(line, escape);
-        } else if (point == '\n') {
-            put_text(line, "\\n");
-        } else if (is_control(point)) {
-            (void)snprintf(escape, sizeof(escape), "\\u%04" PRIx32, point);
-            put_text(line, escape);
-        } else if (point != CODE_POINT_INVALID) {
-            put(line, text, len_bytes);
-        } else if (line->format == MS_LOG_JSON) {
-            put_text(line, "\\ufffd"); /* JSON cannot represent an invalid UTF-8 byte */
-        } else {
+        if (valid_bytes == 0 && line->format != MS_LOG_JSON) {
+            /* Unlike JSON, logfmt can show the value of an invalid byte. */
             (void)snprintf(escape, sizeof(escape), "\\x%02x", (unsigned)(uint8_t)*text);
             put_text(line, escape);
+        } else {
+            put(line, escape, ms_json_escape(text, len_bytes, MS_JSON_TERMINAL, escape));
         }
+        text += len_bytes;
     }
 }
 

@@ -1,5 +1,5 @@
 /*
- * Intrusive doubly linked FIFO queue.
+ * Intrusive doubly linked list, usually used as a FIFO queue.
  *
  * The node is embedded in the queued object, so insertion and removal never allocate and cannot
  * fail. A node that is not in a queue is all zero.
@@ -17,7 +17,7 @@ struct ms_queue_node {
 };
 
 /*
- * head.next is the oldest node. A queue must be initialized with ms_queue_init() and must not be
+ * head.next is the first node. A queue must be initialized with ms_queue_init() and must not be
  * moved in memory afterwards.
  */
 struct ms_queue {
@@ -26,6 +26,23 @@ struct ms_queue {
 
 /* Returns the struct of the given type that embeds node as `member` (container_of). */
 #define MS_QUEUE_OWNER(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
+
+/* Returns the struct that embeds the first node as `member`, or NULL if the queue is empty. */
+#define MS_QUEUE_FIRST(queue, type, member) \
+    ((type *)ms_queue_owner_or_null(ms_queue_first(queue), offsetof(type, member)))
+
+/* Declares `item` and loops over the queue's structs in order. The body must not remove `item`. */
+#define MS_QUEUE_FOR_EACH(item, queue, type, member)                          \
+    for (type *item = MS_QUEUE_FIRST(queue, type, member); item != NULL;      \
+         item = ms_queue_owner_or_null(ms_queue_next((queue), &item->member), \
+                                       offsetof(type, member)))
+
+/* Returns the address offset_bytes before node, or NULL if node is NULL. Used by the macros above.
+ */
+static inline void *ms_queue_owner_or_null(struct ms_queue_node *node, size_t offset_bytes)
+{
+    return node == NULL ? NULL : (char *)node - offset_bytes;
+}
 
 /* Initializes an empty queue. */
 static inline void ms_queue_init(struct ms_queue *queue)
@@ -56,6 +73,16 @@ static inline void ms_queue_append(struct ms_queue *queue, struct ms_queue_node 
     queue->head.prev = node;
 }
 
+/* Adds node, which must not be in a queue, at the front of the queue. */
+static inline void ms_queue_prepend(struct ms_queue *queue, struct ms_queue_node *node)
+{
+    assert(!ms_queue_is_linked(node));
+    node->next = queue->head.next;
+    node->prev = &queue->head;
+    queue->head.next->prev = node;
+    queue->head.next = node;
+}
+
 /* Removes node from the queue that contains it. */
 static inline void ms_queue_remove(struct ms_queue_node *node)
 {
@@ -66,7 +93,7 @@ static inline void ms_queue_remove(struct ms_queue_node *node)
     node->prev = NULL;
 }
 
-/* Returns the oldest node, or NULL if the queue is empty. */
+/* Returns the first node, or NULL if the queue is empty. */
 static inline struct ms_queue_node *ms_queue_first(const struct ms_queue *queue)
 {
     return ms_queue_is_empty(queue) ? NULL : queue->head.next;

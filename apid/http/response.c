@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/json.h"
+
 struct error_row {
     int status;
     const char *body;
@@ -52,10 +54,9 @@ struct response response_error_with_text(int status, const void *text, size_t te
     assert(buf_bytes >= RESPONSE_ERROR_TEXT_BYTES(text_bytes));
     memcpy(buf, BODY_START, at);
     for (size_t i = 0; i < message_bytes; i++) {
-        if (message[i] == '"' || message[i] == '\\') {
-            buf[at++] = '\\';
-        }
-        buf[at++] = message[i] >= ' ' && message[i] <= '~' ? message[i] : '?';
+        const char printable = message[i] >= ' ' && message[i] <= '~' ? message[i] : '?';
+
+        at += ms_json_escape(&printable, 1, MS_JSON_MINIMAL, buf + at);
     }
     at += (size_t)snprintf(buf + at, buf_bytes - at, "\",\"code\":%d}\n", status);
     return (struct response){.status = status,

@@ -3,8 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/hex.h"
-#include "common/utf8.h"
+#include "common/json.h"
 
 /*
  * Number of operations in each nested transaction, if a patch is too large for a single
@@ -20,8 +19,7 @@ _Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX,
                "a grouped patch must fit into a transaction tree");
 
 struct reader {
-    const char *at;
-    const char *end;
+    struct ms_json_scanner in;
     uint8_t *dst; /* Destination of the next decoded string. */
     enum api_error error;
 };
@@ -64,117 +62,27 @@ size_t patch_buffer_bytes(const struct api_request *request)
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-static void skip_blanks(struct reader *reader)
-{
-    while (reader->at < reader->end && memchr(" \t\r\n", *reader->at, 4) != NULL) {
-        reader->at++;
-    }
-}
-
-/* Skips whitespace, then consumes `byte` if it is next. Returns true if it was consumed. */
-static bool accept_char(struct reader *reader, char byte)
-{
-    skip_blanks(reader);
-    if (reader->at == reader->end || *reader->at != byte) {
-        return false;
-    }
-    reader->at++;
-    return true;
-}
-
-static bool accept_literal(struct reader *reader, const char *word)
-{
-    size_t len_bytes = strlen(word);
-
-    if ((size_t)(reader->end - reader->at) < len_bytes ||
-        memcmp(reader->at, word, len_bytes) != 0) {
-        return false;
-    }
-    reader->at += len_bytes;
-    return true;
-}
-
-static bool parse_code_unit(struct reader *reader, uint32_t *out)
-{
-    uint8_t bytes[2];
-
-    if (reader->end - reader->at < 4 || !ms_hex_decode(reader->at, bytes, 2)) {
-        return false;
-    }
-    reader->at += 4;
-    *out = (uint32_t)bytes[0] << 8 | bytes[1];
-    return true;
-}
-
-/* Decodes the text after \u, which is one UTF-16 code unit or a surrogate pair (RFC 8259 7). */
-static bool parse_code_point(struct reader *reader)
-{
-    uint32_t point;
-    uint32_t low;
-
-    if (!parse_code_unit(reader, &point) || (point >= 0xdc00 && point < 0xe000)) {
-        return false;
-    }
-    if (point >= 0xd800 && point < 0xdc00) {
-        if (!accept_literal(reader, "\\u") || !parse_code_unit(reader, &low) || low < 0xdc00 ||
-            low >= 0xe000) {
-            return false;
-        }
-        point = 0x10000 + ((point - 0xd800) << 10) + (low - 0xdc00);
-    }
-    reader->dst += ms_utf8_encode(point, reader->dst);
-    return true;
-}
-
-static bool parse_escaped(struct reader *reader)
-{
-    static const char names[] = "\"\\/bfnrt";
-    static const char bytes[] = "\"\\/\b\f\n\r\t";
-    const char *found;
-
-    if (reader->at == reader->end) {
-        return false;
-    }
-    if (*reader->at == 'u') {
-        reader->at++;
-        return parse_code_point(reader);
-    }
-    found = memchr(names, *reader->at++, sizeof(names) - 1);
-    if (found == NULL) {
-        return false;
-    }
-    *reader->dst++ = (uint8_t)bytes[found - names];
-    return true;
-}
-
-/*
- * Decodes a string, whose opening quote has been consumed, to reader->dst. Consumes the closing
- * quote.
- */
+/* Consumes a string and decodes it to reader->dst. */
 static bool parse_string(struct reader *reader)
 {
-    while (reader->at < reader->end) {
-        const uint8_t *at = (const uint8_t *)reader->at;
-        size_t length = *at < 0x80 ? 1 : ms_utf8_sequence(at, (size_t)(reader->end - reader->at));
+    struct ms_json_string string;
+    size_t len_bytes;
 
-        if (length == 0 || *at < 0x20) {
-            return false;
-        }
-        reader->at += length;
-        if (*at == '"') {
-            return true;
-        }
-        if (*at == '\\') {
-            if (!parse_escaped(reader)) {
-                return false;
-            }
-            continue;
-        }
-        for (size_t i = 0; i < length; i++) {
-            *reader->dst++ = at[i];
-        }
+    if (ms_json_scan_string(&reader->in, &string) != NULL ||
+        !ms_json_unescape(&string, reader->dst, &len_bytes)) {
+        return false;
     }
-    return false;
+    reader->dst += len_bytes;
+    return true;
+}
+
+static bool accept_null(struct ms_json_scanner *in)
+{
+    if (in->end - in->at < 4 || memcmp(in->at, "null", 4) != 0) {
+        return false;
+    }
+    in->at += 4;
+    return true;
 }
 
 /* ---- operations ------------------------------------------------------------------------------ */
@@ -205,16 +113,16 @@ static bool parse_member(const struct api_request *request, struct reader *reade
 
     memcpy(reader->dst, request->key, request->key_bytes);
     reader->dst += request->key_bytes;
-    if (!accept_char(reader, '"') || !parse_string(reader) || !accept_char(reader, ':')) {
+    if (!parse_string(reader) || !ms_json_accept(&reader->in, ':')) {
         return false;
     }
     key.key_bytes = (size_t)(reader->dst - key.key);
     if (!check_key(request, &key, reader)) {
         return false;
     }
-    if (!accept_char(reader, '"')) {
+    if (ms_json_peek(&reader->in) != '"') {
         *op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .range = key};
-        return accept_literal(reader, "null");
+        return accept_null(&reader->in);
     }
     value = reader->dst;
     if (!parse_string(reader)) {
@@ -229,19 +137,20 @@ static bool parse_member(const struct api_request *request, struct reader *reade
 static bool parse_object(const struct api_request *request, struct reader *reader,
                          struct ms_op *ops, size_t count)
 {
-    if (!accept_char(reader, '{')) {
+    if (!ms_json_accept(&reader->in, '{')) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        if ((i > 0 && !accept_char(reader, ',')) || !parse_member(request, reader, &ops[i])) {
+        if ((i > 0 && !ms_json_accept(&reader->in, ',')) ||
+            !parse_member(request, reader, &ops[i])) {
             return false;
         }
     }
-    if (!accept_char(reader, '}')) {
+    if (!ms_json_accept(&reader->in, '}')) {
         return false;
     }
-    skip_blanks(reader);
-    return reader->at == reader->end;
+    (void)ms_json_peek(&reader->in); /* Skip trailing whitespace. */
+    return reader->in.at == reader->in.end;
 }
 
 /*
@@ -271,11 +180,10 @@ int patch_parse(const struct api_request *request, void *buf, struct ms_op_list 
 {
     const size_t count = count_names(request);
     struct ms_op *ops = buf;
-    const char *text = (const char *)request->value;
-    struct reader reader = {.at = text,
-                            .end = text + request->value_bytes,
-                            .dst = (uint8_t *)(ops + count + GROUPS_OF(count)),
-                            .error = API_ERROR_BAD_PATCH};
+    struct reader reader = {
+        .in = {.at = request->value, .end = request->value + request->value_bytes},
+        .dst = (uint8_t *)(ops + count + GROUPS_OF(count)),
+        .error = API_ERROR_BAD_PATCH};
 
     if (count > PATCH_NAMES_MAX) {
         *error = API_ERROR_PATCH_LENGTH;

@@ -3,11 +3,6 @@
  */
 #include "apid/store/private.h"
 
-static struct store_backup *backup_of(struct ms_queue_node *node)
-{
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct store_backup, node);
-}
-
 static void detach(struct store_call *call)
 {
     ms_queue_remove(&((struct store_backup *)call)->node);
@@ -79,7 +74,8 @@ void backups_send(struct store *store)
     while (rc == MS_OK && store->backups_ended_count > 0) {
         rc = send_end(store);
     }
-    while (rc == MS_OK && (backup = backup_of(ms_queue_first(&store->backups_unsent))) != NULL) {
+    while (rc == MS_OK &&
+           (backup = MS_QUEUE_FIRST(&store->backups_unsent, struct store_backup, node)) != NULL) {
         rc = send_read(store, backup);
     }
     if (rc != MS_OK) {
@@ -91,12 +87,12 @@ void backups_send(struct store *store)
 
 static struct store_backup *find_sent(const struct store *store, uint64_t request)
 {
-    struct ms_queue_node *node = ms_queue_first(&store->backups_sent);
-
-    while (node != NULL && backup_of(node)->request_id != request) {
-        node = ms_queue_next(&store->backups_sent, node);
+    MS_QUEUE_FOR_EACH(backup, &store->backups_sent, struct store_backup, node) {
+        if (backup->request_id == request) {
+            return backup;
+        }
     }
-    return backup_of(node);
+    return NULL;
 }
 
 static enum store_status status_of(int32_t status)
@@ -145,7 +141,7 @@ void backups_on_store_lost(struct store *store)
     store->backups_ended_count = 0;
     ms_queue_init(&begun);
     ms_queue_append_all(&begun, &store->backups_sent);
-    while ((backup = backup_of(ms_queue_first(&begun))) != NULL) {
+    while ((backup = MS_QUEUE_FIRST(&begun, struct store_backup, node)) != NULL) {
         if (backup->offset > 0) {
             call_fail(&backup->call, STORE_CLOSED);
         } else {

@@ -5,16 +5,6 @@
 
 #include <assert.h>
 
-static struct inflight_op *op_of_order(struct ms_queue_node *node)
-{
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, order);
-}
-
-static struct inflight_op *op_of_send_node(struct ms_queue_node *node)
-{
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, send_node);
-}
-
 /* Sequence numbers are consecutive and clients cannot choose them, so they need no hashing. */
 static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
@@ -70,14 +60,14 @@ struct inflight_op *inflight_find(const struct inflight *table, uint64_t seq)
 
 uint64_t inflight_ack(const struct inflight *table)
 {
-    const struct inflight_op *oldest = op_of_order(ms_queue_first(&table->order));
+    const struct inflight_op *oldest = MS_QUEUE_FIRST(&table->order, struct inflight_op, order);
 
     return oldest != NULL ? oldest->seq : table->next_seq;
 }
 
 struct inflight_op *inflight_next_unsent(const struct inflight *table)
 {
-    return op_of_send_node(ms_queue_first(&table->unsent));
+    return MS_QUEUE_FIRST(&table->unsent, struct inflight_op, send_node);
 }
 
 void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct ms_instant now)
@@ -96,7 +86,7 @@ static size_t move_sent(struct inflight *table, struct ms_instant limit, struct 
     size_t count = 0;
     struct inflight_op *op;
 
-    while ((op = op_of_send_node(ms_queue_first(&table->sent))) != NULL &&
+    while ((op = MS_QUEUE_FIRST(&table->sent, struct inflight_op, send_node)) != NULL &&
            op->sent_at.ns <= limit.ns) {
         ms_queue_remove(&op->send_node);
         ms_queue_append(queue, &op->send_node);
@@ -125,7 +115,7 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit)
 
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 {
-    const struct inflight_op *oldest = op_of_send_node(ms_queue_first(&table->sent));
+    const struct inflight_op *oldest = MS_QUEUE_FIRST(&table->sent, struct inflight_op, send_node);
 
     if (oldest != NULL) {
         *out = oldest->sent_at;

@@ -5,11 +5,6 @@
 
 #include "apid/store/private.h"
 
-static struct store_member_change *change_of(struct ms_queue_node *node)
-{
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct store_member_change, node);
-}
-
 static void detach(struct store_call *call)
 {
     ms_queue_remove(&((struct store_member_change *)call)->node);
@@ -54,7 +49,8 @@ void members_send(struct store *store)
 {
     struct store_member_change *change;
 
-    while ((change = change_of(ms_queue_first(&store->changes_unsent))) != NULL) {
+    while ((change = MS_QUEUE_FIRST(&store->changes_unsent, struct store_member_change, node)) !=
+           NULL) {
         int rc = send_one(store, change);
 
         if (rc != MS_OK) {
@@ -68,12 +64,9 @@ void members_send(struct store *store)
 
 static struct store_member_change *find_sent(const struct store *store, uint64_t request)
 {
-    const struct ms_queue *sent = &store->changes_sent;
-
-    for (struct ms_queue_node *node = ms_queue_first(sent); node != NULL;
-         node = ms_queue_next(sent, node)) {
-        if (change_of(node)->request_id == request) {
-            return change_of(node);
+    MS_QUEUE_FOR_EACH(change, &store->changes_sent, struct store_member_change, node) {
+        if (change->request_id == request) {
+            return change;
         }
     }
     return NULL;
@@ -96,7 +89,8 @@ void members_on_raft_lost(struct store *store)
 {
     struct store_member_change *change;
 
-    while ((change = change_of(ms_queue_first(&store->changes_sent))) != NULL) {
+    while ((change = MS_QUEUE_FIRST(&store->changes_sent, struct store_member_change, node)) !=
+           NULL) {
         call_fail(&change->call, STORE_RAFTD_REPLACED);
     }
 }

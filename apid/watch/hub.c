@@ -178,15 +178,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 static void mark_all_unsynced(struct watch_hub *hub)
 {
     for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
-        struct ms_queue_node *at = ms_queue_first(&hub->streams[i]);
-
-        for (; at != NULL; at = ms_queue_next(&hub->streams[i], at)) {
-            struct watch_stream *stream = MS_QUEUE_OWNER(at, struct watch_stream, node);
-            struct ms_queue_node *node = ms_queue_first(&stream->watches);
-
-            for (; node != NULL; node = ms_queue_next(&stream->watches, node)) {
-                struct watch *watch = MS_QUEUE_OWNER(node, struct watch, node);
-
+        MS_QUEUE_FOR_EACH(stream, &hub->streams[i], struct watch_stream, node) {
+            MS_QUEUE_FOR_EACH(watch, &stream->watches, struct watch, node) {
                 if (!watch->is_unsynced) {
                     mark_unsynced(watch, watch->from > hub->next.revision ? watch->from
                                                                           : hub->next.revision);

@@ -125,12 +125,12 @@ static bool is_ahead(const struct watch *watch)
 
 static bool has_watch_ahead(struct watch_stream *stream)
 {
-    struct ms_queue_node *node = ms_queue_first(&stream->watches);
-
-    while (node != NULL && !is_ahead(watch_of(node))) {
-        node = ms_queue_next(&stream->watches, node);
+    MS_QUEUE_FOR_EACH(watch, &stream->watches, struct watch, node) {
+        if (is_ahead(watch)) {
+            return true;
+        }
     }
-    return node != NULL;
+    return false;
 }
 
 static void serve_progress_requests(struct watch_hub *hub)
@@ -166,10 +166,8 @@ static void serve_progress_requests(struct watch_hub *hub)
 static void notify_progress(struct watch_stream *stream)
 {
     struct watch_hub *hub = stream->hub;
-    struct ms_queue_node *node = ms_queue_first(&stream->watches);
 
-    for (; node != NULL; node = ms_queue_next(&stream->watches, node)) {
-        struct watch *watch = watch_of(node);
+    MS_QUEUE_FOR_EACH(watch, &stream->watches, struct watch, node) {
         struct message *message = NULL;
 
         if ((watch->flags & WATCH_PROGRESS) != 0 && !watch->is_unsynced &&

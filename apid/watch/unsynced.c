@@ -26,11 +26,6 @@
 #define BATCH_EVENTS 1000
 #define BATCH_BYTES  ((size_t)16 << 20)
 
-static struct unsynced *unsynced_of(struct ms_queue_node *node)
-{
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct unsynced, node);
-}
-
 void unsynced_init(struct watch_hub *hub)
 {
     ms_queue_init(&hub->unsynced);
@@ -302,7 +297,7 @@ static bool acquire_watch(struct reader *reader)
         return true;
     }
     while (can_assign_reader(reader->hub)) {
-        struct unsynced *unsynced = unsynced_of(ms_queue_first(&reader->hub->unsynced));
+        struct unsynced *unsynced = MS_QUEUE_FIRST(&reader->hub->unsynced, struct unsynced, node);
 
         ms_queue_remove(&unsynced->node);
         if (stream_has_capacity(unsynced->watch->stream)) {

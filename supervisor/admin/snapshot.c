@@ -100,13 +100,12 @@ void admin_snapshot_expire(struct client *client)
 static struct client *find_client(const struct admin *admin, enum admin_snapshot_stage stage,
                                   uint64_t request)
 {
-    struct client *client = admin->clients;
-
-    while (client != NULL &&
-           (client->snapshot.stage != stage || client->snapshot.request != request)) {
-        client = client->next;
+    MS_QUEUE_FOR_EACH(client, &admin->clients, struct client, node) {
+        if (client->snapshot.stage == stage && client->snapshot.request == request) {
+            return client;
+        }
     }
-    return client;
+    return NULL;
 }
 
 void admin_on_read_ready(struct admin *admin, const struct ms_read_ready *response)
@@ -135,10 +134,13 @@ void admin_on_snapshot_failed(struct admin *admin, const struct ms_control_snaps
 static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage stage,
                                const char *text)
 {
-    struct client *next;
+    struct ms_queue_node *node = ms_queue_first(&admin->clients);
 
-    for (struct client *client = admin->clients; client != NULL; client = next) {
-        next = client->next; /* Save the link first, because a failed send closes the client. */
+    while (node != NULL) {
+        struct client *client = MS_QUEUE_OWNER(node, struct client, node);
+
+        /* Advance first, because a failed send closes the client. */
+        node = ms_queue_next(&admin->clients, node);
         if (client->snapshot.stage == stage) {
             admin_reply_error(client, text);
         }

@@ -9,7 +9,8 @@
 #include "apid/v3/codec/field.h"
 #include "apid/v3/codec/json_read.h"
 #include "common/base64.h"
-#include "common/utf8.h"
+#include "common/decimal.h"
+#include "common/json.h"
 
 /* Maximum length of a 64-bit integer with sign and quotes. Every enum name is shorter. */
 #define NUMBER_BYTES_MAX 22
@@ -27,7 +28,7 @@ static size_t value_max_bytes(const struct v3_field *field, const void *value)
     case V3_BYTES:
         return MS_BASE64_ENCODED_BYTES(span->len_bytes) + 3;
     case V3_STRING:
-        return span->len_bytes * 6 + 3; /* The longest escape has the form \u001f. */
+        return MS_JSON_ESCAPED_BYTES(span->len_bytes) + 3;
     case V3_INT64:
     case V3_UINT64:
     case V3_UINT32:
@@ -67,15 +68,7 @@ static size_t message_max_bytes(const struct v3_type *type, const void *message)
 
 static char *write_digits(char *at, uint64_t number)
 {
-    char digits[20];
-    size_t first = sizeof(digits);
-
-    do {
-        digits[--first] = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    memcpy(at, digits + first, sizeof(digits) - first);
-    return at + sizeof(digits) - first;
+    return at + ms_decimal_format(number, at);
 }
 
 static char *write_signed(char *at, int64_t number)
@@ -98,45 +91,6 @@ static char *write_enumeration(char *at, const struct v3_enumeration *enumeratio
     }
     *at++ = '"';
     at = write_literal(at, enumeration->names[value]);
-    *at++ = '"';
-    return at;
-}
-
-static char *write_escaped(char *at, uint8_t byte)
-{
-    static const char hex[] = "0123456789abcdef";
-
-    *at++ = '\\';
-    if (byte == '"' || byte == '\\') {
-        *at++ = (char)byte;
-        return at;
-    }
-    at = write_literal(at, "u00");
-    *at++ = hex[byte >> 4];
-    *at++ = hex[byte & 15];
-    return at;
-}
-
-/* Writes a JSON string. Each byte that is not valid UTF-8 is replaced with U+FFFD. */
-static char *write_string(char *at, struct v3_span text)
-{
-    size_t length;
-
-    *at++ = '"';
-    for (size_t i = 0; i < text.len_bytes; i += length) {
-        uint8_t byte = text.data[i];
-
-        length = ms_utf8_sequence(text.data + i, text.len_bytes - i);
-        if (length == 0) {
-            at = write_literal(at, "\xef\xbf\xbd");
-            length = 1;
-        } else if (byte < ' ' || byte == '"' || byte == '\\') {
-            at = write_escaped(at, byte);
-        } else {
-            memcpy(at, text.data + i, length);
-            at += length;
-        }
-    }
     *at++ = '"';
     return at;
 }
@@ -167,7 +121,9 @@ static char *write_value(char *at, const struct v3_field *field, const void *val
         at += ms_base64_encode(span->data, span->len_bytes, at);
         break;
     case V3_STRING:
-        return write_string(at, *span);
+        *at++ = '"';
+        at += ms_json_escape(span->data, span->len_bytes, MS_JSON_MINIMAL, at);
+        break;
     case V3_SUB:
         return write_message(at, field->type, v3_sub_get(field, value));
     }

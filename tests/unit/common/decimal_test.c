@@ -39,3 +39,13 @@ Test(decimal, invalid_input_leaves_output_unchanged)
     }
     cr_assert_eq(value, 42);
 }
+
+Test(decimal, formats_without_leading_zeros)
+{
+    char text[21] = "";
+
+    cr_assert_eq(ms_decimal_format(0, text), 1);
+    cr_assert_str_eq(text, "0");
+    cr_assert_eq(ms_decimal_format(UINT64_MAX, text), 20);
+    cr_assert_str_eq(text, "18446744073709551615");
+}

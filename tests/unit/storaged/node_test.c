@@ -2,6 +2,7 @@
  * Tests a complete store node, with the test acting as raftd and apid.
  */
 #include "common/conf_state.h"
+#include "storaged/api/links.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 Test(node, operations_are_logged_applied_and_return_results)
@@ -152,6 +153,40 @@ Test(node, waits_end_when_the_index_is_applied)
     ms_link_flush(&f.api);
     fixture_expect(&f, &f.api, MS_IPC_WAIT_DONE, &done, sizeof(done));
     cr_assert_eq(done.request, 6);
+    fixture_fini(&f);
+}
+
+Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
+{
+    struct node_fixture f;
+    struct ms_log_state log;
+    struct ms_apply_state apply;
+    struct ms_store_opened opened;
+    struct ms_apply_result result;
+    struct ms_wait_done done;
+
+    fixture_init(&f);
+    fixture_connect_raftd(&f, &log, &apply);
+    fixture_connect_apid(&f, &opened);
+    fixture_do_put(&f, 1);
+    for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
+        /* The last request would be answered at once if storaged read it. */
+        struct ms_wait_applied wait = {.request = i + 1,
+                                       .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};
+
+        cr_assert_eq(ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait), MS_OK);
+        if (i % 64 == 0) {
+            ms_link_flush(&f.api);
+            fixture_run_until_idle(&f);
+        }
+    }
+    fixture_append(&f, 2);
+    fixture_send_apply(&f, 2, 2);
+    fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
+    for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
+        fixture_expect(&f, &f.api, MS_IPC_WAIT_DONE, &done, sizeof(done));
+        cr_assert_eq(done.applied, 2);
+    }
     fixture_fini(&f);
 }
 

@@ -70,7 +70,7 @@ Test(rocks_key_cache, large_values_are_not_cached)
     change = change_of(&key, value, sizeof(value), 3);
     rocks_key_cache_put(&cache, &change);
     cr_assert_not(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
-    cr_assert_eq(cache.bytes, 0);
+    cr_assert_eq(cache.map.bytes, 0);
     rocks_key_cache_fini(&cache);
 }
 
@@ -94,7 +94,7 @@ Test(rocks_key_cache, stays_within_its_size_limit)
         change = change_of(&key, value, fixture_below(&random, sizeof(value)), revision);
         rocks_key_cache_put(&cache, &change);
         revisions[number] = revision;
-        cr_assert_leq(cache.bytes, BYTES);
+        cr_assert_leq(cache.map.bytes, BYTES);
     }
     for (size_t number = 0; number < 4000; number++) {
         struct fixture_key key;
@@ -110,8 +110,34 @@ Test(rocks_key_cache, stays_within_its_size_limit)
     cr_assert_eq(cache.hits, cached);
     cr_assert_eq(cache.misses, 4000 - cached);
     rocks_key_cache_resize(&cache, BYTES / 8);
-    cr_assert_leq(cache.bytes, BYTES / 8);
+    cr_assert_leq(cache.map.bytes, BYTES / 8);
     rocks_key_cache_resize(&cache, 0);
-    cr_assert_eq(cache.bytes, 0);
+    cr_assert_eq(cache.map.bytes, 0);
+    rocks_key_cache_fini(&cache);
+}
+
+Test(rocks_key_cache, a_committed_batch_replaces_or_evicts_cached_versions)
+{
+    static uint8_t value[ROCKS_KEY_CACHE_VALUE_BYTES_MAX + 1];
+    struct rocks_key_cache cache;
+    struct rocks_change_map batch;
+    struct engine_change change;
+    struct fixture_key keys[2];
+
+    MUST(rocks_key_cache_init(&cache, BYTES));
+    MUST(rocks_change_map_init(&batch));
+    for (size_t i = 0; i < 2; i++) {
+        fixture_key_of(i + 1, &keys[i]);
+        change = change_of(&keys[i], value, 1, 2);
+        rocks_key_cache_put(&cache, &change);
+        change = change_of(&keys[i], value, i * sizeof(value), 3);
+        rocks_change_map_add(&batch, rocks_change_item_create(&change));
+    }
+    rocks_key_cache_take_all(&cache, &batch);
+    cr_assert_eq(batch.bytes, 0);
+    cr_assert(rocks_key_cache_find(&cache, keys[0].data, keys[0].bytes, &change));
+    cr_assert_eq(change.kv.mod_revision, 3);
+    cr_assert_not(rocks_key_cache_find(&cache, keys[1].data, keys[1].bytes, &change));
+    rocks_change_map_fini(&batch);
     rocks_key_cache_fini(&cache);
 }
