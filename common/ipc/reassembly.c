@@ -6,33 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define INITIAL_CAPACITY_BYTES ((size_t)256 << 10)
+#include "common/array.h"
 
 void ms_reassembly_fini(struct ms_reassembly *reassembly)
 {
     free(reassembly->data);
     *reassembly = (struct ms_reassembly){0};
-}
-
-static int reserve(struct ms_reassembly *reassembly, size_t needed_bytes)
-{
-    size_t capacity_bytes =
-        reassembly->capacity_bytes > 0 ? reassembly->capacity_bytes : INITIAL_CAPACITY_BYTES;
-    uint8_t *grown;
-
-    while (capacity_bytes < needed_bytes) {
-        capacity_bytes *= 2;
-    }
-    if (capacity_bytes == reassembly->capacity_bytes) {
-        return MS_OK;
-    }
-    grown = realloc(reassembly->data, capacity_bytes);
-    if (grown == NULL) {
-        return MS_ENOMEM;
-    }
-    reassembly->data = grown;
-    reassembly->capacity_bytes = capacity_bytes;
-    return MS_OK;
 }
 
 int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
@@ -44,8 +23,9 @@ int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uin
         offset > MS_REASSEMBLY_BYTES_MAX || len_bytes > MS_REASSEMBLY_BYTES_MAX - offset) {
         return MS_EPROTO;
     }
-    rc = offset > 0 && reassembly->data == NULL ? MS_ENOMEM
-                                                : reserve(reassembly, offset + len_bytes);
+    rc = offset > 0 && reassembly->data == NULL
+             ? MS_ENOMEM
+             : MS_ARRAY_RESERVE(&reassembly->data, &reassembly->capacity_bytes, offset + len_bytes);
     if (rc == MS_OK) {
         memcpy(reassembly->data + offset, bytes, len_bytes);
     } else {

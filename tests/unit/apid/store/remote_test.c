@@ -276,7 +276,7 @@ Test(remote, reads_survive_a_storaged_restart)
     fixture_expect_part(fixture_receive(first, false), "\r\n\r\nA");
     fixture_expect_part(fixture_receive(second, false), "\"/x\"");
     fixture_expect_part(fixture_receive(third, false), "\r\n\r\nC");
-    cr_assert_eq(fixture.apid.store->remote.count, 0);
+    cr_assert_eq(fixture.apid.store->remote.by_seq.count, 0);
     (void)close(first);
     (void)close(second);
     (void)close(third);
@@ -398,7 +398,7 @@ Test(remote, a_deadline_ends_the_wait)
     respond_list(&listing, "d", "", 0);
     fixture_run_once();
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
-    cr_assert_eq(fixture.apid.store->remote.count, 0);
+    cr_assert_eq(fixture.apid.store->remote.by_seq.count, 0);
     (void)close(fd);
 }
 

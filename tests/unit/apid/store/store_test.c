@@ -400,7 +400,7 @@ Test(store, explicit_compacted_revision_is_reported)
     cr_assert_eq(tree.ops[0].get.revision, 3);
     wait_for(&outcome, 2);
     cr_assert_eq(outcome.code, MS_RESULT_COMPACTED);
-    cr_assert_eq(fixture.apid.store->remote.count, 0);
+    cr_assert_eq(fixture.apid.store->remote.by_seq.count, 0);
 }
 
 /* ---- leases ---------------------------------------------------------------------------------- */
