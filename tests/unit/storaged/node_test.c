@@ -170,7 +170,7 @@ Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
     fixture_connect_apid(&f, &opened);
     fixture_do_put(&f, 1);
     for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
-        /* The last request would be answered at once if storaged read it. */
+        /* If storaged read the last request, it would respond at once. */
         struct ms_wait_applied wait = {.request = i + 1,
                                        .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};
 
