@@ -1,9 +1,9 @@
 /*
  * Loads shared libraries at run time with dlopen().
  *
- * All workers run the same executable. Linking a large library into it would slow down every worker
- * restart while clients wait. Such libraries are therefore loaded only by the processes that use
- * them.
+ * All workers run the same executable. Linking a large library into that executable would slow down
+ * every worker restart while clients wait. Such libraries are therefore loaded only by the
+ * processes that use them.
  */
 #ifndef METASTORE_COMMON_DYNLIB_H
 #define METASTORE_COMMON_DYNLIB_H

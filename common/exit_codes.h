@@ -15,9 +15,10 @@ enum ms_exit {
     MS_EXIT_ORPHANED = 71, /* the supervisor has exited */
     /* a log write or fsync failed; the restarted worker rereads the log from disk */
     MS_EXIT_DISK = 72,
-    /* storaged: the memory engine's files were removed; the restart rebuilds them */
+    /* storaged only: the memory engine's files were removed; the restarted worker rebuilds them */
     MS_EXIT_MEMORY = 73,
-    MS_EXIT_NO_SPACE = 74, /* storaged: out of space; restarted until space is available */
+    /* storaged only: out of space; the worker is restarted until space is available */
+    MS_EXIT_NO_SPACE = 74,
 };
 
 #endif

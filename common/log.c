@@ -185,7 +185,7 @@ static void put_string(struct line *line, const char *value)
     } else if (line->format == MS_LOG_JSON || needs_quotes(value)) {
         put_quoted(line, value);
     } else {
-        /* nothing needs escaping, but this truncates at a character boundary */
+        /* nothing needs escaping, but put_escaped() truncates at a character boundary */
         put_escaped(line, value);
     }
 }
@@ -212,7 +212,7 @@ static void put_field(struct line *line, const struct ms_log_field *field)
         break;
     }
     if (line->truncated && line->used_bytes == value_bytes) {
-        line->used_bytes = before_bytes; /* drop the field name if none of its value fit */
+        line->used_bytes = before_bytes; /* drop the field name if no part of its value fits */
     }
 }
 
@@ -321,7 +321,8 @@ void ms_log_write(enum ms_log_level level, const char *msg, const struct ms_log_
     if (!write_line(level, msg, fields, field_count)) {
         (void)atomic_fetch_add(&log_state.lost, 1);
     }
-    errno = saved_errno; /* callers may log between a failed call and their check of errno */
+    /* restore errno, because callers may log after a failed call and before checking errno */
+    errno = saved_errno;
 }
 
 void ms_log_err(enum ms_log_level level, const char *msg, const struct ms_err *err)

@@ -1,6 +1,6 @@
 /*
- * The memfds are sealed against resizing, so another process cannot shrink one and make an access
- * to the mapping fault.
+ * The memfds are sealed against resizing. Otherwise another process could shrink a memfd, and
+ * accessing the mapping would then fault.
  */
 #include "common/shm.h"
 

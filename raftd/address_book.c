@@ -5,9 +5,9 @@
  *        0    8  conf_index of the sender's membership
  *        8    .  peer URL, a zero byte, client URLs
  *
- * Two members that have both moved cannot reach each other. A node that is connected to a moved
- * member therefore sends a PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once
- * per election timeout:
+ * Two members that have both moved to new peer URLs cannot reach each other. A node that is
+ * connected to a moved member therefore sends a PEERS_CONTROL_ADDRESS_GOSSIP control message to all
+ * other members, once per election timeout:
  *
  *        0    8  id of the moved member
  *        8    .  peer URL of the moved member
@@ -99,8 +99,8 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Use admission.conf, because the applied membership lacks some initial members until all
-         * bootstrap entries are applied.
+         * Use the membership in admission.conf, because the applied membership lacks some initial
+         * members until all bootstrap entries are applied.
          */
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {
@@ -172,7 +172,8 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
     }
     address = address_for(book, from);
     if (address == NULL) {
-        return MS_EDROPPED; /* A later membership change frees the stale slots. */
+        /* All address slots are in use. A later membership change frees the stale slots. */
+        return MS_EDROPPED;
     }
     *address = advertised;
     return MS_OK;
@@ -213,8 +214,8 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
         const struct member_address *address = find_address(book, conf->members[i].id);
 
         /*
-         * Gossip only about connected members. Any other address may be stale and could replace a
-         * correct one.
+         * Gossip only about connected members. The address of a disconnected member may be stale
+         * and could overwrite a correct address.
          */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
             peers_network_is_connected(book->network, address->id)) {

@@ -3,8 +3,8 @@
  *
  * The membership alone is not enough. A lagging or new member must respond to a leader that is not
  * yet in its membership. A member may have moved away from its recorded URL. Client URLs are known
- * only to the member itself. The address book combines both sources into the list of members that
- * the peer transport connects to.
+ * only to the member itself. The address book combines the membership and the advertised URLs into
+ * the list of members that the peer transport connects to.
  */
 #ifndef METASTORE_RAFTD_ADDRESS_BOOK_H
 #define METASTORE_RAFTD_ADDRESS_BOOK_H
@@ -14,8 +14,9 @@
 
 /* The peer URL and client URLs that a member advertised for itself. */
 struct member_address {
-    node_id id;            /* 0 if the slot is unused. */
-    raft_index conf_index; /* Index of the sender's membership when it sent the address. */
+    node_id id; /* 0 if the slot is unused. */
+    /* Log index of the sender's membership at the time it sent the address. */
+    raft_index conf_index;
     char url[MS_PEER_URL_BYTES];
     char client_urls[MS_CLIENT_URLS_BYTES];
 };
@@ -33,9 +34,9 @@ void address_book_init(struct address_book *book, const struct ms_config *config
                        const struct peers_network *network, const struct admission *admission);
 
 /*
- * Drops the addresses of former members, tells the peer transport whom to connect to, and publishes
- * the advertised client URLs. conf_index is the index of this node's membership. Call it after the
- * membership or an address changes.
+ * Drops the addresses of former members, tells the peer transport which members to connect to, and
+ * publishes the advertised client URLs. conf_index is the log index of this node's membership. Call
+ * this function after the membership or an address changes.
  */
 void address_book_update(struct address_book *book, raft_index conf_index,
                          struct status_writer *status_writer);
@@ -60,8 +61,8 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
 void address_book_send_gossip(struct address_book *book, struct ms_instant now);
 
 /*
- * Records the gossiped address of a third member. Returns MS_EPROTO if the message is malformed, or
- * MS_EDROPPED if that member is already connected or the address book is full.
+ * Records a member's address that another peer reported by gossip. Returns MS_EPROTO if the message
+ * is malformed, or MS_EDROPPED if that member is already connected or the address book is full.
  */
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
 

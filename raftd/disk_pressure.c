@@ -9,8 +9,8 @@
 #include "common/log.h"
 
 /*
- * A follower that is low on disk space still accepts this many bytes of puts, because a delete that
- * frees space may follow them in the log.
+ * A follower that is low on disk space still accepts this many bytes of put commands, because a
+ * later entry in the log may be a delete that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -67,7 +67,10 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
     return affected > 0 && available <= voters / 2;
 }
 
-/* Returns the best disk space level that any quorum has. The node must be the leader. */
+/*
+ * Returns the best disk space level that all members of some quorum reach. The node must be the
+ * leader.
+ */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)
 {
@@ -100,8 +103,8 @@ enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *di
 }
 
 /*
- * Returns true if the other voters that are connected to this follower and have enough disk space
- * form a quorum.
+ * Returns true if the other voters can form a quorum without this follower. Only connected voters
+ * with enough disk space count.
  */
 static bool others_form_quorum(const struct disk_pressure *disk,
                                const struct membership *membership)
@@ -156,7 +159,10 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
     return disk->drops_appends;
 }
 
-/* Sends sent_level to a peer. A failure on an open connection schedules a retry. */
+/*
+ * Sends the local disk space level (sent_level) to a peer. Schedules a retry if sending fails on an
+ * open connection.
+ */
 static void send_level(struct disk_pressure *disk, node_id peer)
 {
     const uint8_t control = (uint8_t)disk->sent_level;

@@ -5,9 +5,10 @@
  * quorum depends on members that are low on space, the leader rejects commands that grow the store.
  * Otherwise those members would fill their disks, and not even a delete could be committed.
  *
- * A write stall is a temporary shortage that storaged resolves by itself. raftd buffers nothing
- * during the stall: the apids propose again, and the leader resends its entries. No log write is
- * outstanding, so the disk is not reported as stalled. Reads, deletes and lease renewals continue.
+ * A write stall is a temporary shortage of disk space that storaged resolves by itself. raftd
+ * buffers nothing during the stall: the apids resend their proposals, and the leader resends its
+ * entries. No log write is outstanding, so the disk is not reported as stalled. Reads, deletes and
+ * lease renewals continue.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -28,24 +29,30 @@ struct disk_pressure {
     node_id self;
     const struct peers_network *network;
     const struct log_client
-        *log; /* Provides the level and the write stall that storaged reports. */
+        *log; /* Provides the disk space level and the write stall state that storaged reports. */
     /* Peers that are low on or out of disk space. */
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Best disk space level that any quorum has. Always MS_LOG_SPACE_OK unless this node is the
-     * leader.
+     * Best disk space level that all members of some quorum reach. Always MS_LOG_SPACE_OK unless
+     * this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
     enum ms_log_space_level sent_level;
     bool resend_level; /* True if sending the local level to a connected peer failed. */
-    /* Bytes of store-growing entries received since the local disk became low on space. */
+    /*
+     * Total size of the entries that grow the store and were received since the local disk became
+     * low on space.
+     */
     uint64_t low_space_bytes;
     bool drops_appends; /* True while this follower drops appends for lack of disk space. */
 };
 
-/* Initializes the state with every disk at MS_LOG_SPACE_OK. network and log must outlive it. */
+/*
+ * Initializes the state with every disk at MS_LOG_SPACE_OK. `network` and `log` must outlive
+ * `disk`.
+ */
 void disk_pressure_init(struct disk_pressure *disk, node_id self,
                         const struct peers_network *network, const struct log_client *log);
 
@@ -75,8 +82,8 @@ enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *di
 enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *disk, node_id peer);
 
 /*
- * Recomputes the quorum's disk space level, and sends the local level to the members in conf if it
- * changed. Call it in every iteration of a running node.
+ * Recomputes the quorum's disk space level. If the local level changed, sends that level to the
+ * members in conf. Call this function in every main loop iteration of a running node.
  */
 void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, bool is_leader,
                           const struct ms_conf_state *conf);

@@ -1,12 +1,15 @@
 /*
- * Early campaigns begin with a pre-vote, so a needless one does not disrupt the cluster (Raft
- * thesis 9.6).
+ * An early campaign is one that starts before the election timeout expires. It begins with a
+ * pre-vote, so an unnecessary campaign does not disrupt the cluster (Raft thesis 9.6).
  */
 #include "raftd/election.h"
 
 #include "common/clock.h"
 
-/* Election timeouts for which a node keeps retrying an early campaign. */
+/*
+ * Number of election timeouts during which a node keeps retrying an early campaign (see
+ * election.h).
+ */
 #define EARLY_TIMEOUTS 2u
 
 static void schedule_early_campaign(struct election *election, uint64_t delay_ms,
@@ -25,14 +28,17 @@ void election_start(struct election *election, enum election_history history, st
     election->leaderless_since = now;
     election->can_vote_at = now;
     /*
-     * Before the restart, this node may have guaranteed a leader not to vote for another node for
-     * an election timeout (Raft thesis 6.4.1). Guarantees are not persisted, so the node assumes
-     * that it gave one.
+     * Before the restart, this node may have given a leader a lease guarantee, which is a promise
+     * not to vote for another node for an election timeout (Raft thesis 6.4.1). Guarantees are not
+     * persisted, so the node assumes that it gave such a guarantee.
      */
     if (config->read_mode == MS_READ_LEASE && history == ELECTION_MAY_HAVE_FOLLOWED) {
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
     }
-    /* In these cases, no other node will campaign before the election timeout. */
+    /*
+     * A previous leader and the first member of a new cluster campaign early, because no other node
+     * will campaign before the election timeout.
+     */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);
     }

@@ -13,7 +13,10 @@
 #include "raftd/storage/entry_store.h"
 
 struct election {
-    /* The owner sets these inputs once and zeroes all other fields. The pointers are borrowed. */
+    /*
+     * The owner sets these input fields once and zeroes all other fields. The pointers are
+     * borrowed.
+     */
     const struct ms_config *config;
     const struct admission *admission;
     const struct raft_basic_status *basic; /* The core's latest status. */
@@ -23,24 +26,30 @@ struct election {
     struct ms_instant lead_since;       /* Time at which known_lead became known. */
     struct ms_instant leaderless_since; /* Time at which known_lead became 0. */
     struct ms_instant early_from;       /* Start of the period in which the node campaigns early. */
-    struct ms_instant early_until;      /* End of that period. */
-    bool early_due; /* True if an event or tick since the last early campaign justifies another. */
+    struct ms_instant early_until;      /* End of the period in which the node campaigns early. */
+    /*
+     * True if an event or tick has occurred since the last early campaign, so the node may campaign
+     * again.
+     */
+    bool early_due;
     /* Earliest time to vote or campaign. Until then, a leader lease may depend on this node. */
     struct ms_instant can_vote_at;
 };
 
 /* What this node may have done before raftd started. */
 enum election_history {
-    ELECTION_WAS_LEADER,        /* It was the leader in the current term. */
-    ELECTION_NEVER_FOLLOWED,    /* It has never followed another node. */
-    ELECTION_MAY_HAVE_FOLLOWED, /* It may have given a leader a lease guarantee. */
+    ELECTION_WAS_LEADER,        /* The node was the leader in the current term. */
+    ELECTION_NEVER_FOLLOWED,    /* The node has never followed another node. */
+    ELECTION_MAY_HAVE_FOLLOWED, /* The node may have given a leader a lease guarantee. */
 };
 
 /* Sets the earliest times to vote and to campaign. Call it when the core is created. */
 void election_start(struct election *election, enum election_history history,
                     struct ms_instant now);
 
-/* Records the core's leader and term. Returns true unless they equal known_lead and known_term. */
+/*
+ * Records the core's leader and term. Returns true if they differ from known_lead and known_term.
+ */
 bool election_track_leader(struct election *election, struct ms_instant now);
 
 /*
@@ -56,11 +65,14 @@ void election_allow_retry(struct election *election);
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now);
 
-/* Returns true if the caller must start a campaign now, which counts as an attempt. */
+/*
+ * Returns true if the caller must start a campaign now. A true result is recorded as a campaign
+ * attempt.
+ */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now);
 
-/* Records that this node has guaranteed its leader not to vote for another node before `until`. */
+/* Records that this node has promised its leader not to vote for another node before `until`. */
 void election_give_guarantee(struct election *election, struct ms_instant until);
 
 /* Returns true if the core may receive this MsgVote, MsgPreVote or MsgTimeoutNow. */

@@ -8,20 +8,20 @@
 #include "common/log.h"
 
 /*
- * Election timeouts without a message before a follower forgets its leader. Every node that can
- * campaign has done so by then.
+ * Number of election timeouts without a message from the leader before a follower forgets that
+ * leader. By then, every node that can campaign has started a campaign.
  */
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Election timeouts without a commit before the quorum is reported as stalled. This is longer than
- * a leader needs to detect its own stalled disk and transfer leadership.
+ * Number of election timeouts without a commit before the quorum is reported as stalled. This is
+ * longer than a leader needs to detect its own stalled disk and transfer leadership.
  */
 #define COMMIT_TIMEOUTS 3u
 
 /*
- * Updates log_stalled and logs each change. Followers check too, because their clients also wait
- * for the local disk.
+ * Updates log_stalled and logs each change. Followers also run this check, because their clients
+ * also wait for the local disk.
  */
 static void check_disk(struct health *health, uint64_t waits_ms)
 {
@@ -53,8 +53,8 @@ static void check_leader(struct health *health, struct raft *raft)
 }
 
 /*
- * Returns true if entries are waiting for a quorum and neither local lag nor a stalled local disk
- * is the cause.
+ * Returns true if entries are waiting for a quorum. Returns false if they are uncommitted only
+ * because this node lags behind or its disk is stalled.
  */
 static bool awaits_majority(const struct health *health)
 {
@@ -158,7 +158,7 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
     return true;
 }
 
-/* A new peer reuses the slot with the oldest time. */
+/* A peer without a slot takes the slot with the oldest contact time. */
 void health_record_contact(struct health *health, node_id peer, struct ms_instant now)
 {
     struct peer_contact *slot = &health->last_contact[0];

@@ -16,7 +16,10 @@ struct peer_contact {
 };
 
 struct health {
-    /* The owner sets these inputs once and zeroes all other fields. The pointers are borrowed. */
+    /*
+     * The owner sets these input fields once and zeroes all other fields. The pointers are
+     * borrowed.
+     */
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
@@ -29,11 +32,13 @@ struct health {
     raft_index commit;     /* Commit index at the last tick. */
     /* Ticks for which entries were pending and the commit index did not advance. */
     uint64_t waiting_ticks;
-    bool quorum_stalled;        /* True if waiting_ticks exceeds its limit. */
-    raft_term leader_term;      /* Term of the last known leader. */
-    raft_index local_index_min; /* Commit index at the time that leader became known. */
+    bool quorum_stalled;   /* True if waiting_ticks exceeds its limit. */
+    raft_term leader_term; /* Term of the last known leader. */
+    /* Local commit index at the time when the leader of leader_term became known. */
+    raft_index local_index_min;
     raft_term diverged_term; /* Term whose leader conflicts with locally applied entries, or 0. */
-    struct peer_contact last_contact[MS_STATUS_MEMBERS_MAX]; /* Last message from each peer. */
+    /* Time of the last message from each peer. */
+    struct peer_contact last_contact[MS_STATUS_MEMBERS_MAX];
 };
 
 /*

@@ -142,7 +142,9 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
                                     struct ms_instant now)
 {
     if (transfer->removal_term == transfer->basic->term) {
-        /* Try only once per term, because there may be no usable transferee. */
+        /*
+         * Try to transfer leadership only once per term, because there may be no usable transferee.
+         */
         return transfer->basic->lead_transferee != 0;
     }
     transfer->removal_term = transfer->basic->term;

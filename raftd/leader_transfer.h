@@ -26,7 +26,10 @@ enum leader_transfer_reason {
 };
 
 struct leader_transfer {
-    /* The owner sets these inputs once and zeroes all other fields. The pointers are borrowed. */
+    /*
+     * The owner sets these input fields once and zeroes all other fields. The pointers are
+     * borrowed.
+     */
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
@@ -38,7 +41,8 @@ struct leader_transfer {
     node_id transferee;           /* Member chosen to become leader, or 0 if none is chosen yet. */
     struct ms_instant requested_at; /* Time of the last request to the transferee. */
     uint32_t attempts;              /* Consecutive requests to the same transferee. */
-    raft_term removal_term;         /* Last term in which leader_transfer_before_removal tried. */
+    /* Last term in which leader_transfer_before_removal tried to transfer leadership. */
+    raft_term removal_term;
 };
 
 /* Starts, continues or cancels a transfer, depending on the node's state. Call it on every tick. */
@@ -65,8 +69,8 @@ bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
  * Returns true if the local disk is full and a recent attempt to transfer leadership found no
- * member with more space. While it returns false, a retried proposal may still reach another
- * leader.
+ * member with more space. While this function returns false, a retried proposal may still reach
+ * another leader.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

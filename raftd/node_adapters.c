@@ -86,7 +86,10 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     struct raftd_node *node = ctx;
 
     if (!node->listening) {
-        return MS_EPERM; /* Other members could not connect to this node. */
+        /*
+         * This node is not listening for peers, so other members would be unable to connect to it.
+         */
+        return MS_EPERM;
     }
     raft_basic_status(node->raft, &node->basic);
     if (removes_own_vote(node, change) &&
@@ -144,7 +147,7 @@ static int send_to_storaged(void *ctx, enum ms_ipc_type type, const void *body, 
 {
     struct raftd_node *node = ctx;
 
-    (void)body_bytes; /* The link knows the body size of each type. */
+    (void)body_bytes; /* The link knows the body size of each message type. */
     if (!ms_link_is_open(&node->apply.link) || !node->apply.have_state) {
         return MS_EAGAIN;
     }

@@ -54,7 +54,7 @@ static void bootstrap_cluster(struct raftd_node *node)
 }
 
 /*
- * Starts the core with an empty log and waits for a leader to replicate to it. The stored term is
+ * Starts the core with an empty log and waits for a leader to send entries. The stored term is
  * kept, because earlier join attempts may have advanced it.
  */
 static void join(struct raftd_node *node)
@@ -118,8 +118,8 @@ static int check_consistency(struct raftd_node *node)
 
 /*
  * Returns the highest index known to be committed. The commit index in the log may be stale,
- * because it is never synced by itself. The applied index and the index published by the previous
- * raftd incarnation are also committed.
+ * because a change of the commit index alone does not trigger a sync. The applied index and the
+ * index published by the previous raftd incarnation are also committed.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {
@@ -146,9 +146,9 @@ static bool was_removed(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the node may run with this data directory, which requires that the node is a
- * member or is still joining. A restarted raftd of a removed node also runs, in order to finish the
- * graceful shutdown.
+ * Returns true if the node may run with this data directory. The node must be a member or must
+ * still be joining. If the node was removed and raftd has restarted since, raftd also runs so that
+ * it can finish the graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -189,9 +189,9 @@ static void resume(struct raftd_node *node)
                                                   .commit = known_commit(node)};
     if (node->initial_hard.term < state->last_term) {
         /*
-         * Power failed after a leader's entries were written but before the hard state that
-         * followed them. This node cast no vote in that term, because a vote would have been
-         * written earlier.
+         * Power failed after a leader's entries were written but before the following hard state
+         * was written. This node cast no vote in that term, because a vote would have been written
+         * earlier.
          */
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;

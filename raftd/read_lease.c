@@ -4,7 +4,10 @@
 
 #include "common/err.h"
 
-/* Fraction of the lease guarantee that is used. The rest allows for clock drift. */
+/*
+ * Fraction of the voters' lease guarantee that the leader relies on. The rest is a margin for clock
+ * drift.
+ */
 #define DRIFT_NUMERATOR   9u
 #define DRIFT_DENOMINATOR 10u
 

@@ -9,7 +9,7 @@
  *
  * The lease is 10% shorter than the shortest guarantee, so a voter's clock may run 10% faster than
  * the leader's. That is far more than NTP ever slews a clock. The lease starts when the request is
- * sent, so network delay only makes it safer.
+ * sent, so network delay only increases the safety margin.
  *
  * The guarantee depends on three rules that are enforced elsewhere:
  *   - A voter that restarts with the same options honors any guarantee that it may have given
@@ -40,7 +40,11 @@ struct read_lease_request {
 
 struct read_lease {
     uint64_t requester_id; /* Identifies the lease's ReadIndex requests. */
-    uint64_t guarantee_ms; /* Guarantee that this node gives to a leader. */
+    /*
+     * Lease guarantee that this node gives to a leader: the time for which it will not vote for
+     * another node.
+     */
+    uint64_t guarantee_ms;
     uint64_t last_seq;
     uint64_t revoked_seq; /* Responses to requests up to this sequence number are ignored. */
     struct read_lease_request requests[READ_LEASE_REQUESTS_MAX];

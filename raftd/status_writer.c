@@ -48,10 +48,10 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * Returns the commit index to publish. The status page outlives this process, and after both raftd
- * and storaged restart, the published index is applied to the log on disk. A follower's log may
- * still end in entries from an older term that the leader has overwritten, so a follower publishes
- * only what is durable locally. A leader never overwrites entries.
+ * Returns the commit index to publish. The status page outlives this process. After both raftd and
+ * storaged restart, the published index serves as the commit index of the log on disk. A follower's
+ * log may still end in entries from an older term that the leader has overwritten, so a follower
+ * publishes only what is durable locally. A leader never overwrites entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)

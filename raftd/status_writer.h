@@ -47,8 +47,8 @@ void status_writer_set_members(struct status_writer *status_writer,
                                const struct membership *membership);
 
 /*
- * Shows the client URLs that a member advertised, unless the membership already has client URLs for
- * that member.
+ * Publishes the client URLs that a member advertised, unless the membership already has client URLs
+ * for that member.
  */
 void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
                                             const char urls[static MS_CLIENT_URLS_BYTES]);

@@ -65,8 +65,8 @@ static uint64_t live_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes. RocksDB's automatic compactions also drop dead history, so only growth
- * beyond needed_bytes counts as reclaimable.
+ * Updates needed_bytes. RocksDB's automatic compactions also reclaim the space of compacted
+ * history, so only growth beyond needed_bytes counts as reclaimable.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -84,7 +84,10 @@ static void update_needed_bytes(struct disk_budget *budget)
             sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
 }
 
-/* Returns true if reclaimable space is at least `times` times the manual compaction threshold. */
+/*
+ * Returns true if the reclaimable space is at least the manual compaction threshold multiplied by
+ * `times`.
+ */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
     return sub_saturating(used_bytes(budget), budget->needed_bytes) >=
@@ -130,8 +133,9 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 }
 
 /*
- * Returns the disk space that the log must leave free. During a snapshot, this is the unwritten
- * part of that snapshot, plus the space that the next snapshot needs beyond what will be freed.
+ * Returns the disk space that the log must leave free. While a snapshot is being written, this is
+ * the sum of two amounts. The first is the unwritten part of that snapshot. The second is the size
+ * of the next snapshot minus the space that will be freed.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -165,7 +169,8 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * The RocksDB log can only estimate its size, and underestimates it while reclaiming space.
+         * The RocksDB log can only estimate its size, and the estimate is too low while RocksDB is
+         * reclaiming space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -251,7 +256,10 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
     if (budget->pending.file.index != 0) {
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
-        /* log compaction needs more committed entries, and committing may need more appends */
+        /*
+         * do not stall writes: log compaction needs more committed entries, and committing may need
+         * more appends
+         */
         return false;
     }
     if (is_on_disk(budget)) {
@@ -272,7 +280,8 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
     uint64_t bytes;
 
     if (is_on_disk(budget)) {
-        return; /* with an on-disk engine, snapshots serve followers and free no space */
+        /* with an on-disk engine, snapshots are written for followers and free no disk space */
+        return;
     }
     measure_log(budget);
     bytes = next_snapshot_bytes(budget);

@@ -20,9 +20,9 @@
 
 /*
  * A snapshot or flush is due when the log has grown by DISK_BUDGET_LOG_FACTOR times the size of the
- * last snapshot, and by at least DISK_BUDGET_LOG_BYTES (small log batches are mostly padding). On a
- * nearly full disk the threshold drops to half of the available space, but never below
- * DISK_BUDGET_LOG_BYTES_MIN.
+ * last snapshot, and by at least DISK_BUDGET_LOG_BYTES. That minimum exists because small log
+ * batches are mostly padding. On a nearly full disk the threshold drops to half of the available
+ * space, but never below DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
 #define DISK_BUDGET_LOG_BYTES     (UINT64_C(32) << 20)
@@ -53,13 +53,14 @@
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /*
- * As free space runs low, a manual compaction starts earlier. Until the disk is full, that rule
- * applies only if dead history exceeds 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
+ * As free space runs low, a manual compaction starts earlier. Unless the disk is full, it starts
+ * early only if dead history (compacted history that still occupies disk space) exceeds
+ * 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual compaction is due when dead history is as large as the rest of the state and at least
- * this large.
+ * A manual compaction is due when dead history (compacted history that still occupies disk space)
+ * reaches both this size and the size of the rest of the state.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
@@ -133,11 +134,11 @@ struct disk_budget {
     unsigned compaction_retries;     /* remaining retries of the last manual compaction */
     uint64_t net_growth_peak; /* highest net growth of the state since the last manual compaction */
     bool compacting;          /* a manual compaction is running */
-    /* dropped_at_compaction of the last completed manual compaction */
+    /* value of dropped_at_compaction for the last completed manual compaction */
     uint64_t dropped_at_finished_compaction;
     /*
-     * peak size of an on-disk engine, excluding dead history, since the last completed manual
-     * compaction
+     * peak size of an on-disk engine since the last completed manual compaction, not counting
+     * compacted history
      */
     uint64_t needed_bytes;
 };
@@ -162,7 +163,9 @@ bool disk_budget_log_is_long(const struct disk_budget *budget);
 /* Returns true if the log has grown so far past its limit that writes must stall. */
 bool disk_budget_log_is_overdue(const struct disk_budget *budget);
 
-/* Returns true if an on-disk engine holds enough dead history that writes must stall. */
+/*
+ * Returns true if an on-disk engine still holds so much compacted history that writes must stall.
+ */
 bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 
 /*
@@ -185,8 +188,8 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual compaction is worthwhile. If is_full is set, any amount of dead history
- * is enough.
+ * Returns true if a manual compaction is worthwhile. If is_full is true, it is worthwhile as soon
+ * as any compacted history occupies disk space.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 
@@ -212,8 +215,8 @@ void disk_budget_snapshot_failed(struct disk_budget *budget);
 void disk_budget_flushed(struct disk_budget *budget, raft_index index);
 
 /*
- * Records that the log was compacted and old snapshots were deleted. Set busy if another snapshot
- * is already being written.
+ * Records that the log was compacted and old snapshots were deleted. Pass true for `busy` if
+ * another snapshot is already being written.
  */
 void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
 

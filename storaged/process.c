@@ -16,14 +16,14 @@
 struct process {
     struct ms_worker *worker; /* borrowed */
     struct store_node *node;
-    void *apply_times; /* shared memory mapping of a struct apply_times */
+    void *apply_times; /* mapped shared memory that holds a struct apply_times */
     uv_loop_t loop;
     uv_poll_t control; /* readable when the supervisor has sent a message */
     uv_poll_t wake;    /* readable when the node has work to do */
     uv_timer_t tick;
     uv_idle_t busy; /* keeps the loop from blocking while the node has more work */
     int exit_status;
-    bool exiting;  /* exit_status is final */
+    bool exiting;  /* the process is exiting, and exit_status will not change again */
     bool stopping; /* the shutdown is graceful */
 };
 
@@ -131,8 +131,8 @@ static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *e
 }
 
 /*
- * Reports at once that draining is complete. storaged only processes work that its sibling workers
- * have already accepted.
+ * Reports immediately that draining is complete. storaged has nothing of its own to drain, because
+ * it only processes work that the other workers have already accepted.
  */
 static void on_drain(void *ctx)
 {
@@ -180,8 +180,9 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. A disk error during the node's first start of
- * storaged is fatal and needs the operator. A disk error during a restart of storaged is retried.
+ * Returns the exit code for a failed startup. When storaged starts for the first time since the
+ * node was started, a disk error is fatal and requires operator action. When storaged is being
+ * restarted, a disk error leads to another attempt.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {
@@ -202,8 +203,9 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 }
 
 /*
- * Maps the apply times, which the supervisor holds across restarts of storaged. They are discarded
- * after a crash, because a stray write may have corrupted them.
+ * Maps the shared memory that holds struct apply_times. The supervisor keeps this memory across
+ * restarts of storaged. After a crash, new memory is created, because a stray write may have
+ * corrupted the old contents.
  */
 static int map_apply_times(struct process *process, struct ms_err *err)
 {
@@ -302,8 +304,8 @@ static void run(struct process *process)
     }
     ms_worker_set_handlers(process->worker, &handlers, process);
     /*
-     * Messages that arrived before GO are queued in the worker, so the channel does not signal
-     * them.
+     * Dispatch the messages that arrived before the supervisor's GO message. They are already
+     * queued in the ms_worker, so they do not make the control channel readable.
      */
     ms_worker_dispatch(process->worker);
     ms_worker_ready(process->worker);
@@ -321,7 +323,7 @@ int storaged_process_run(struct ms_worker *worker)
 
     if (rc != 0) {
         (void)ms_err_set(&err, MS_EIO, -rc, "cannot create the event loop");
-        ms_log_err(MS_LOG_ERROR, "cannot start", &err);
+        ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
         return MS_EXIT_INTERNAL;
     }
     rc = map_apply_times(&process, &err);
@@ -331,7 +333,7 @@ int storaged_process_run(struct ms_worker *worker)
     if (rc == MS_OK) {
         run(&process);
     } else {
-        ms_log_err(MS_LOG_ERROR, "cannot start", &err);
+        ms_log_err(MS_LOG_ERROR, "cannot start storaged", &err);
         process.exit_status = startup_exit_code(rc, ms_worker_identity(worker)->previous_end);
     }
     uv_walk(&process.loop, close_handle, NULL);

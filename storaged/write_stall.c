@@ -1,8 +1,8 @@
 /*
  * Write stalls: decides whether writes are accepted, stalled or rejected.
  *
- * Writes stall while they are too far ahead of snapshots, flushes or compactions, as reported by
- * the checkpointer. They also stall when the disk fills up while existing data is being
+ * Writes stall while the checkpointer reports that snapshots, flushes or compactions have fallen
+ * too far behind. Writes also stall when the disk fills up while existing data is being
  * overwritten, because compaction usually frees space soon. A stall for a full disk lasts at most
  * half the request timeout, so that clients still receive the rejection in time.
  */
@@ -11,8 +11,8 @@
 #include "storaged/node_private.h"
 
 /*
- * A full disk stalls writes only if at least this many bytes were overwritten or deleted since the
- * last rejection.
+ * A full disk stalls writes, instead of rejecting them, only if at least this many bytes were
+ * overwritten or deleted since writes were last rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -28,7 +28,7 @@ static const char *engine_full_message(const struct store_node *node,
                : "rejecting puts: the memory directory is out of space";
 }
 
-/* Makes the apids reject or accept puts, and logs each change. */
+/* Tells the apid workers to reject or accept puts, and logs each transition. */
 static void set_engine_rejects(struct store_node *node, const struct engine_stats *stats,
                                bool rejects)
 {
@@ -48,8 +48,8 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Updates the metric and logs each change for the operator. The log thread notifies raftd
- * separately.
+ * Records whether the Raft log rejects writes: updates the metric, and logs each transition for the
+ * operator. The log thread notifies raftd separately.
  */
 static void set_log_rejects(struct store_node *node, bool rejects)
 {

@@ -1,8 +1,9 @@
 /*
  * Receives and handles the messages that workers send on their control sockets.
  *
- * The supervisor does not trust workers. It replaces a worker that sends a message that is invalid
- * for its role or state, or that reports a worker to which it has no link.
+ * The supervisor does not trust workers. A worker is replaced if it sends a message that is invalid
+ * for its role or state. It is also replaced if it reports a fault in another worker to which it
+ * has no link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -210,7 +211,11 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_READ_INDEX:
     case MS_CONTROL_TAKE_SNAPSHOT:
     case MS_CONTROL_STORED_FD:
-        break; /* Only the supervisor sends these types. ms_control_receive() rejects them. */
+        /*
+         * Only the supervisor sends these message types, so ms_control_receive() has already
+         * rejected them.
+         */
+        break;
     }
 }
 
@@ -232,8 +237,8 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * If a worker dies with unread messages, the kernel resets the connection. The reset is
-             * reported once, before any messages that the worker sent last, so keep reading.
+             * If a worker dies before reading all its messages, the kernel resets the connection.
+             * The reset is reported once, ahead of the worker's final messages, so keep reading.
              */
             reset_seen = true;
             continue;

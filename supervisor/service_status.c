@@ -24,7 +24,10 @@ static size_t count_running(const struct supervisor *s)
     return running;
 }
 
-/* If the socket is full, the liveness timer retries later with the status that is current then. */
+/*
+ * Sends the status line. If the service manager's socket is full, the liveness timer retries later
+ * with an up-to-date status.
+ */
 void service_status_send(struct supervisor *s)
 {
     struct ms_err err = {0};

@@ -29,8 +29,8 @@ enum {
 };
 
 /*
- * Reserves the port against other tests. The socket is deliberately left open, because it holds the
- * reservation.
+ * Reserves the port so that other tests do not use it. The socket is deliberately left open,
+ * because it holds the reservation.
  */
 static inline bool free_port_claim(uint16_t port)
 {

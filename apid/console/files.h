@@ -15,7 +15,7 @@ struct console_file {
     const char *end;
 };
 
-/* console_page is index.html. console_files holds all the files that it loads. */
+/* console_page is index.html. console_files holds all the files that the page loads. */
 extern const struct console_file console_page;
 extern const struct console_file console_files[];
 extern const size_t console_file_count;

@@ -39,8 +39,8 @@ static enum state expect(char byte, char expected, enum state next)
 }
 
 /*
- * Skips one byte of a line whose content is ignored. Returns `end` at CR, and `same` for any other
- * valid byte.
+ * Skips one byte of a line whose content is ignored, and returns the next state: `end` for a CR, or
+ * `same` for any other valid byte.
  */
 static enum state skip(char byte, enum state same, enum state end)
 {

@@ -15,9 +15,9 @@ void http_refresh_poll(h2o_socket_t *socket)
 }
 
 /*
- * Closing a socket that has unread input makes the kernel reset the connection, and the client
- * might then never see the response. A duplicate of the socket is therefore kept open, for a
- * bounded time, until the client closes it (RFC 9112 9.6).
+ * Closing a socket that has unread input makes the kernel reset the connection, so the client might
+ * never see the response. A duplicate of the socket is therefore kept open until the client closes
+ * the connection or a time limit expires (RFC 9112 9.6).
  */
 void http_linger_on_close(struct http_connection *connection)
 {

@@ -21,12 +21,15 @@ void http_refresh_poll(h2o_socket_t *socket);
  */
 void http_linger_on_close(struct http_connection *connection);
 
-/* Returns the phase that the socket of a connection that is not multiplexed indicates. */
+/*
+ * Returns the phase (idle, arriving or responding) of a non-multiplexed connection, based on the
+ * state of its socket.
+ */
 enum http_phase http_connection_phase(const struct http_connection *connection);
 
 /*
- * Records the connection's current phase. Returns true if the connection has been idle, or
- * receiving one request, for too long.
+ * Records the connection's current phase. Returns true if the connection has been idle for too long
+ * or has spent too long receiving one request.
  */
 bool http_connection_timed_out(struct http_connection *connection, enum http_phase phase,
                                struct ms_instant now);

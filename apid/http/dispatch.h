@@ -7,8 +7,8 @@
 #include "apid/http/private.h"
 
 /*
- * Dispatches a request to the on_request callback, unless CORS handling responds to it first. The
- * request counts as an open exchange until its response ends.
+ * Dispatches a request to the on_request callback, unless CORS handling has already responded to
+ * the request. The request counts as an open exchange until its response ends.
  */
 void http_dispatch(struct http_exchange *exchange, const struct request_input *input);
 

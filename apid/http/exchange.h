@@ -53,8 +53,9 @@ void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_g
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
 /*
- * Returns true if more_bytes of streaming output fit within half of the limit on unsent responses.
- * Streams can wait, so the other half is reserved for ordinary responses.
+ * Returns true if unsent responses would stay within half of their size limit after adding
+ * more_bytes of streaming output. The other half is reserved for ordinary responses, because
+ * streams can wait.
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
@@ -77,7 +78,7 @@ struct http_stream_events {
     /*
      * Called when the client has read nothing for options.stall_timeout_ms. Chunks whose
      * transmission has not started are dropped, and the callback should end the call with an error.
-     * If it is NULL, the send timeout later ends the call without an error message.
+     * If the callback is NULL, the send timeout later ends the call without an error message.
      */
     void (*on_stalled)(void *memory);
     /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
@@ -92,23 +93,23 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Reports how many bytes that on_body consumed are still buffered by the caller. These bytes count
- * toward the limit on request bodies. The HTTP/2 flow control window of the stream is not
- * replenished until the count returns to 0.
+ * Reports how many request bytes the caller still buffers after its on_body callback has consumed
+ * them. These bytes count toward the limit on request bodies. The stream's HTTP/2 flow control
+ * window is not replenished until the count returns to 0.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 
 /*
- * Starts detecting a client disconnect on HTTP/1.1, where on_gone is otherwise called only after
- * the first chunk has been sent. Use it for a streaming call that may wait a long time before it
- * sends anything.
+ * Starts checking for a client disconnect on HTTP/1.1. Without this call, on_gone is called only
+ * after the first chunk has been sent. Use this function for a streaming call that may wait a long
+ * time before sending anything.
  */
 void http_detect_disconnect(struct http_exchange *exchange);
 
 /*
- * Copies a chunk of a streaming response and queues it. The first call also sends the status and
- * headers from `headers`, whose body is ignored. A caller with much data should check http_unsent()
- * and continue in on_sent.
+ * Copies a chunk of a streaming response and queues the copy. The first call also sends the status
+ * and headers in `headers`; its body field is ignored. A caller with a lot of data should check
+ * http_unsent() and send the rest from its on_sent callback.
  */
 void http_send(struct http_exchange *exchange, const struct response *headers, const void *chunk,
                size_t len_bytes);

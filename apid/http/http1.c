@@ -38,7 +38,10 @@
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
-/* Identifies responses that apid generated. libh2o's own responses use a different generator. */
+/*
+ * The address of this generator identifies responses from apid. libh2o's own responses use a
+ * different generator.
+ */
 static h2o_generator_t apid_generator;
 
 /* Holds a large response body until it is sent. */
@@ -55,15 +58,19 @@ struct replaced_body {
 };
 
 /*
- * One request, allocated in its own pool. The chunks of a streaming response are sent one at a
- * time, each when libh2o calls on_proceed().
+ * State of one request, allocated in the request's memory pool. The chunks of a streaming response
+ * are sent one at a time, whenever libh2o calls on_proceed().
  *
- * The connection's protocol_state points to this struct from track() until the request ends.
+ * The connection's protocol_state points to this struct from the call to track() until the request
+ * ends.
  */
 struct http1_exchange {
     struct http_exchange base;
     h2o_req_t *request;
-    /* Input buffer that holds the request while the socket reads ahead, or NULL. */
+    /*
+     * Original input buffer, which holds the request while further input is read into a separate
+     * buffer. Otherwise NULL.
+     */
     h2o_buffer_t *request_buffer;
     h2o_generator_t generator;
     bool detects_disconnect;
@@ -122,8 +129,8 @@ static void on_request_ends(void *memory)
 }
 
 /*
- * Links a request to its connection, and arranges for cleanup when it ends. A request that gets its
- * complete response immediately needs neither.
+ * Links a request to its connection, and arranges for cleanup when the request ends. Neither step
+ * is needed for a request that gets its complete response immediately.
  */
 static void track(struct http1_exchange *exchange)
 {
@@ -158,8 +165,8 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
 }
 
 /*
- * Stops reading ahead when the next request or the end of input arrives. libh2o handles either
- * after the response is sent.
+ * Stops reading ahead when the next request or the end of input arrives. libh2o handles both cases
+ * after the current response is sent.
  */
 static void on_read_ahead(h2o_socket_t *socket, const char *error)
 {
@@ -200,8 +207,8 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     if (request->res.status == 0 && exchange->request_buffer == NULL &&
         !connection->has_tls_alert) {
         /*
-         * Keep the socket registered with epoll. Removing and adding it again would cost two of the
-         * four system calls of a PUT.
+         * Keep the socket registered with epoll. Removing and re-adding the socket would add two
+         * system calls to a PUT, for a total of four.
          */
         start_read_ahead(exchange, on_read_ahead);
     }
@@ -317,7 +324,10 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
     send_next(exchange);
 }
 
-/* Does nothing. Its address identifies apid's streaming responses; see is_apid_response(). */
+/*
+ * Does nothing. The address of this function identifies apid's streaming responses; see
+ * is_apid_response().
+ */
 static void on_stop(h2o_generator_t *self, h2o_req_t *request)
 {
     (void)self;
@@ -365,7 +375,10 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
         begin(exchange, &(struct response){.status = 408});
     }
     if (!exchange->is_sending) {
-        /* Only one write may be active. If one is, on_proceed() ends the request. */
+        /*
+         * Only one write may be active at a time. If a write is already active, on_proceed() ends
+         * the request instead.
+         */
         h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
 }
@@ -465,7 +478,10 @@ static bool is_idle(const struct http_connection *connection)
     return connection->phase == HTTP_IDLE && !has_input(connection->socket);
 }
 
-/* The first two steps of a drain need no action, because libh2o adds "Connection: close". */
+/*
+ * Asks the connection to close. HTTP_CLOSE_ANNOUNCE and HTTP_CLOSE_GRACE_OVER need no action,
+ * because libh2o adds "Connection: close" to responses during a drain.
+ */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
     if (how == HTTP_CLOSE_WHEN_IDLE || how == HTTP_CLOSE_REJECT_INCOMPLETE) {
@@ -476,7 +492,10 @@ static void close_connection(struct http_connection *connection, enum http_close
 
 static enum http_phase phase_of(const struct http_connection *connection)
 {
-    /* A tracked request may be reading ahead, which does not mean that a request is arriving. */
+    /*
+     * The socket may be reading ahead while a request is in progress, so reading does not imply
+     * that a new request is arriving.
+     */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
 
@@ -505,8 +524,8 @@ static int check_request(h2o_req_t *request, void *ctx)
         http_end_stalled(&exchange->base,
                          ms_clock_elapsed_ms(connection->last_sent_at, usage->at))) {
         /*
-         * The kernel's timeout started when the client stopped reading. Extend it, so that the
-         * client has time to read the error.
+         * The kernel's TCP_USER_TIMEOUT started when the client stopped reading. Extend the
+         * timeout, so that the client has time to read the error.
          */
         set_tcp_option(connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
     }
@@ -526,8 +545,8 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Rejects the request if it qualifies for eviction. Returns nonzero, which stops the iteration,
- * once usage is within the limit.
+ * Rejects the request to free memory if it meets the eviction criteria. Once memory usage is within
+ * the limit, returns nonzero to stop the iteration.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {
@@ -581,8 +600,8 @@ void http1_setup(struct http_server *server)
     h2o_create_filter(path, sizeof(h2o_filter_t))->on_setup_ostream = on_setup_ostream;
     h2o_context_init(&server->context, server->loop, config);
     /*
-     * Disable libh2o's request timeout. Connections are still linked to it, but the loop no longer
-     * checks it.
+     * Disable libh2o's request timeout. Connections are still linked to the timeout, but the event
+     * loop no longer checks for its expiration.
      */
     h2o_timeout_dispose(server->loop, &server->context.http1.req_timeout);
 }

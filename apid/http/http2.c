@@ -113,7 +113,7 @@ static void flush(struct http2_connection *connection)
     }
     http2_resume_streams(connection);
     if (connection->writing != NULL) {
-        return; /* on_written() flushes again. */
+        return; /* on_written() flushes again when the current write completes. */
     }
     if (connection->out_bytes > 0) {
         start_writing(connection);
@@ -156,7 +156,10 @@ static bool receive(struct http2_connection *connection)
         }
         done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
-            /* Otherwise is_stalled() would never detect a client that sends but does not read. */
+            /*
+             * Start the write now. Otherwise is_stalled() would never detect a client that sends
+             * but does not read.
+             */
             start_writing(connection);
         }
     }
@@ -211,8 +214,8 @@ static bool is_idle(const struct http_connection *base)
 }
 
 /*
- * Resets every stream that has not been dispatched with REFUSED_STREAM, so that the client can
- * safely retry it.
+ * Sends a REFUSED_STREAM reset on every stream that has not been dispatched, so that the client can
+ * safely retry those requests.
  */
 static void reject_incomplete(struct http2_connection *connection)
 {
@@ -276,8 +279,8 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
 }
 
 /*
- * Enforces the timeouts of a connection and its streams, and refills its abuse budget. May destroy
- * the connection.
+ * Enforces the timeouts of a connection and its streams, and refills the connection's abuse budget
+ * (see http2_charge()). May destroy the connection.
  */
 static void check_connection(struct http2_connection *connection, struct ms_instant now)
 {
@@ -289,7 +292,10 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     connection->checked_at = now;
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
-        /* This also disconnects a client that reads only an occasional byte. */
+        /*
+         * The timeout covers the whole write, so it also disconnects a client that reads only an
+         * occasional byte.
+         */
         destroy(connection);
         return;
     }
@@ -383,8 +389,8 @@ static void set_options(nghttp2_option *option)
     /* h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
-     * Raise libnghttp2's limit on queued acks, which closes the connection without a GOAWAY.
-     * http2_charge() handles such floods instead.
+     * Raise libnghttp2's limit on queued acknowledgments, because reaching that limit closes the
+     * connection without a GOAWAY. http2_charge() handles acknowledgment floods instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
 }

@@ -1,5 +1,5 @@
 /*
- * Flush scheduling, the abuse budget and stream resets of an HTTP/2 connection.
+ * Schedules flushes, resets streams and limits abusive clients on an HTTP/2 connection.
  */
 #include "apid/http/http2_session.h"
 

@@ -1,6 +1,6 @@
 /*
- * State of an HTTP/2 connection and its streams, and the operations on it that all parts of the
- * HTTP/2 implementation need. See http2.h for an overview.
+ * State of an HTTP/2 connection and its streams, and the helper functions that all parts of the
+ * HTTP/2 implementation share. See http2.h for an overview.
  */
 #ifndef METASTORE_APID_HTTP_HTTP2_SESSION_H
 #define METASTORE_APID_HTTP_HTTP2_SESSION_H
@@ -28,7 +28,7 @@ struct http2_connection {
     /* Estimated size of each pending response, based on recent responses. */
     size_t response_estimate_bytes;
     bool has_deferred_windows; /* At least one stream has a deferred window update. */
-    /* Linked while a flush is scheduled for this event loop iteration. */
+    /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
     struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */

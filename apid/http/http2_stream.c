@@ -36,8 +36,8 @@
 #define BODY_CAPACITY_START 1024
 
 /*
- * A streaming call receives no window updates while more than this many bytes of its response are
- * unsent.
+ * A streaming call receives no flow control window updates while its unsent response data exceeds
+ * this size.
  */
 #define UNREAD_BYTES_MAX (64 << 10)
 /*
@@ -90,7 +90,8 @@ void http2_stream_destroy(struct http2_stream *stream)
     }
     http2_clear_pending(stream);
     http_send_queue_clear(&stream->base.send_queue);
-    h2o_mem_clear_pool(&stream->pool); /* Calls on_gone if the response is still pending. */
+    /* Clearing the pool also calls on_gone if the response is still pending. */
+    h2o_mem_clear_pool(&stream->pool);
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
     stream->connection->header_bytes -= stream->held_bytes;
@@ -268,8 +269,8 @@ static void send_100_continue(const struct http2_stream *stream)
 }
 
 /*
- * Handles complete headers that will be followed by a body. Dispatches the request immediately if
- * it is too large or is a streaming call.
+ * Handles the end of the headers of a request that has a body. Dispatches the request immediately
+ * if it is too large or is a streaming call.
  */
 static void await_body(struct http2_stream *stream)
 {
@@ -534,7 +535,10 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 
     (void)session;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
-        /* Charge for resets that the client provokes (CVE-2025-8671). */
+        /*
+         * Charge the connection's abuse budget for stream resets that the client provokes
+         * (CVE-2025-8671).
+         */
         http2_charge(connection, RESET_COST);
     }
     if (frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS) {

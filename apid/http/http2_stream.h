@@ -19,8 +19,8 @@ void http2_stream_destroy(struct http2_stream *stream);
 void http2_resume_streams(struct http2_connection *connection);
 
 /*
- * Rejects an incomplete request to free memory. Responds with 503, or resets the stream if it was
- * already dispatched.
+ * Rejects an incomplete request to free memory. Responds with 503, or resets the stream if the
+ * request was already dispatched.
  */
 void http2_stream_reject(struct http2_stream *stream);
 

@@ -79,7 +79,7 @@ void http_protocols_init(struct http_server *server)
 
 void http_negotiate(struct http_connection *connection)
 {
-    /* Until the protocol is known, the connection is closed in the same way as one of HTTP/1. */
+    /* Until the protocol is known, treat the connection as HTTP/1 for the purpose of closing it. */
     connection->protocol = &http1_protocol;
     connection->socket->data = connection;
     connection->is_negotiating = true;

@@ -1,5 +1,6 @@
 /*
- * Selects the HTTP version of each connection. No other module refers to both implementations.
+ * Selects the HTTP version of each connection. This is the only module that refers to both the
+ * HTTP/1 and the HTTP/2 implementation.
  */
 #ifndef METASTORE_APID_HTTP_NEGOTIATE_H
 #define METASTORE_APID_HTTP_NEGOTIATE_H

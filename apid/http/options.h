@@ -16,10 +16,16 @@ struct http_exchange;
 
 struct http_options {
     size_t body_max; /* Maximum size of a request body. Larger bodies are rejected with 413. */
-    /* Maximum total size of all request bodies. Above it, incomplete requests get 503. */
+    /*
+     * Maximum total size of all request bodies. Above this limit, incomplete requests are rejected
+     * with 503.
+     */
     size_t bodies_max;
     size_t responses_max; /* Maximum total size of unsent responses. See http_has_space(). */
-    /* At this limit, idle connections are closed and new connections wait. */
+    /*
+     * Maximum number of connections. At this limit, idle connections are closed and new connections
+     * wait.
+     */
     size_t connections_max;
     /* A request that takes longer than this to arrive is rejected with 408. */
     uint64_t arrival_timeout_ms;
@@ -30,7 +36,10 @@ struct http_options {
     char origins[MS_ORIGINS_BYTES]; /* Allowed CORS origins: "*" or a comma-separated list. */
     bool use_tls;
     struct tls_files tls; /* Borrowed only during http_create(). */
-    /* Borrowed copy of the last usable TLS files, used if `tls` cannot be loaded; or -1. */
+    /*
+     * Borrowed descriptor of a copy of the last usable TLS files, or -1. The copy is used if the
+     * files in `tls` cannot be loaded.
+     */
     int tls_copy_fd;
     /*
      * Called for each request. `input` is valid until the response ends or the client disconnects.

@@ -13,10 +13,15 @@
 
 /* Ways to ask a connection to close. None of them interrupts a dispatched request. */
 enum http_close {
-    HTTP_CLOSE_ANNOUNCE,   /* A drain has started, so ask the client to send no further requests. */
-    HTTP_CLOSE_GRACE_OVER, /* The requests that were in flight at the announcement have arrived. */
-    HTTP_CLOSE_WHEN_IDLE,  /* Close as soon as no request is in progress. */
-    HTTP_CLOSE_REJECT_INCOMPLETE, /* Like WHEN_IDLE, but do not wait for incomplete requests. */
+    HTTP_CLOSE_ANNOUNCE, /* A drain has started, so ask the client to send no further requests. */
+    /*
+     * The drain's grace period is over, so the requests that were in flight when the drain started
+     * have arrived.
+     */
+    HTTP_CLOSE_GRACE_OVER,
+    HTTP_CLOSE_WHEN_IDLE, /* Close as soon as no request is in progress. */
+    /* Like HTTP_CLOSE_WHEN_IDLE, but do not wait for incomplete requests. */
+    HTTP_CLOSE_REJECT_INCOMPLETE,
 };
 
 /* Memory that requests hold, as measured by one periodic check. See request_limits.c. */
@@ -62,7 +67,10 @@ struct http_protocol {
 
     /* Enforces the timeouts of all the protocol's connections, and adds their memory to `usage`. */
     void (*check_all)(struct http_server *server, struct http_usage *usage);
-    /* Rejects incomplete requests as `usage` specifies, and subtracts their memory from it. */
+    /*
+     * Rejects incomplete requests according to the limits in `usage`, and subtracts the freed
+     * memory from `usage`.
+     */
     void (*evict)(struct http_server *server, struct http_usage *usage);
 };
 

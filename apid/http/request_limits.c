@@ -4,8 +4,8 @@
  * A request stays in memory until its response is sent, and libh2o does not report incomplete
  * requests. A periodic check therefore adds up the sizes shortly after any activity. Above the
  * memory limit, incomplete requests are rejected, oldest connection first, until the remainder
- * fits. Requests that arrive slowly are already rejected above half of the limit. A connection that
- * holds less than an equal share of the limit is never affected.
+ * fits. Requests that arrive slowly are rejected earlier, once usage exceeds half of the limit. A
+ * connection that holds less than an equal share of the limit is never affected.
  *
  * During the same check, each protocol rejects requests that take too long to arrive, and closes
  * connections that are idle for too long.
@@ -20,12 +20,14 @@
 
 #define CHECK_AFTER_MS 10
 #define SLOW_AFTER_MS  1000 /* A request that has been arriving for this long counts as slow. */
-/* Check interval without activity, which is needed to enforce timeouts. */
+/*
+ * Interval between checks when there is no activity. These checks are needed to enforce timeouts.
+ */
 #define CHECK_EVERY_MS 500
 
 /*
- * A check takes time proportional to the number of connections. The interval grows by 1 ms per this
- * many connections, which bounds the CPU share of the checks.
+ * A check takes time proportional to the number of connections. To limit CPU usage, the interval
+ * between checks grows by 1 ms for every CONNECTIONS_PER_MS connections.
  */
 #define CONNECTIONS_PER_MS 64
 

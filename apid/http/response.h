@@ -117,7 +117,10 @@ struct response_trailer {
 struct response {
     int status;
     enum response_type type;
-    /* Borrowed until http_respond() returns, or until it is sent if body_is_stable is set. */
+    /*
+     * Borrowed until http_respond() returns. If body_is_stable is set, the body is borrowed until
+     * it has been sent.
+     */
     const void *body;
     size_t body_bytes;
     /* The body is a constant or comes from http_alloc(), so it is not copied. */

@@ -9,7 +9,7 @@
 struct change_call {
     struct call call;
     struct store_member_change change;
-    /* Checks whether a key has the same name as the member. */
+    /* Read that checks whether the member's path is also the name of a key. */
     struct store_read_request read_request;
     struct ms_op op;
 };

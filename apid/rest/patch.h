@@ -28,9 +28,10 @@
 size_t patch_buffer_bytes(const struct api_request *request);
 
 /*
- * Converts the body of a PATCH request to a list of operations. `buf` must hold
- * patch_buffer_bytes() and be aligned for any type. Both `buf` and the request must stay valid
- * while *out is in use. On failure, returns MS_EINVAL and sets *error to the error for the client.
+ * Converts the body of a PATCH request to a list of operations. `buf` must have the size that
+ * patch_buffer_bytes() returns and be aligned for any type. Both `buf` and the request must stay
+ * valid while *out is in use. On failure, returns MS_EINVAL and sets *error to the error for the
+ * client.
  */
 int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
                 enum api_error *error);

@@ -44,8 +44,9 @@ struct query {
 };
 
 /*
- * Parses a query string into *out. Escaped names and values are decoded into *scratch, which is
- * advanced and must hold text.len_bytes. On failure, returns MS_EINVAL and sets *error.
+ * Parses a query string into *out. Escaped names and values are decoded into the buffer at
+ * *scratch, which must hold text.len_bytes. *scratch is advanced past the decoded text. On failure,
+ * returns MS_EINVAL and sets *error.
  */
 int query_parse(struct request_text text, char **scratch, struct query *out, enum api_error *error);
 

@@ -95,7 +95,10 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
         .serializable = request->serializable,
     };
     if (is_list) {
-        /* JSON is larger than the keys and values, so the page holds all that the listing can. */
+        /*
+         * JSON is larger than the raw keys and values, so a page of this size is enough to fill the
+         * listing.
+         */
         read->op.get.page_bytes = LIST_BYTES_MAX;
         read->op.get.limit = request->limit;
     }

@@ -35,8 +35,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * The status page holds the last state that raftd wrote. If raftd is down, trust it for one
-         * election timeout.
+         * The status page holds the last state that raftd wrote. If raftd is down, trust that state
+         * for one election timeout.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
@@ -57,7 +57,7 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
     size_t len_bytes = ms_metrics_render(page, text, capacity_bytes);
 
     if (len_bytes >= capacity_bytes) {
-        /* Leave slack, because the values may grow before the second rendering. */
+        /* Allocate extra space, because the output may grow before it is rendered again. */
         capacity_bytes = len_bytes + METRICS_BYTES;
         text = http_alloc(exchange, capacity_bytes);
         len_bytes = ms_metrics_render(page, text, capacity_bytes);

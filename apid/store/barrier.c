@@ -36,8 +36,9 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 }
 
 /*
- * Returns true once the store has applied its read floor. A rebuilt store may lag behind results
- * that clients have already received.
+ * Returns true once the store has applied its read floor, the lowest index at which reads are
+ * allowed. Below that index, a rebuilt store may lag behind results that clients have already
+ * received.
  */
 static bool passes_floor(struct barrier *barrier)
 {
@@ -282,8 +283,8 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * The indexes of these reads remain valid, but checking them again is equally correct and
-     * simpler.
+     * Make the reads that wait for an applied index wait for the store instead. Their indexes
+     * remain valid, but it is simpler to check each read again when the store reopens.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

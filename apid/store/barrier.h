@@ -34,7 +34,10 @@ struct barrier_read {
 
 struct barrier_port {
     void *ctx;
-    /* True if storaged performs the reads and itself waits until op->index is applied. */
+    /*
+     * True if storaged performs the reads. storaged then does the waiting until op->index is
+     * applied.
+     */
     bool store_waits;
     /* Copies raftd's status. Returns false if no consistent copy is available right now. */
     bool (*status)(void *ctx, struct ms_raft_status *out);
@@ -45,8 +48,8 @@ struct barrier_port {
      */
     bool (*applied)(void *ctx, raft_index *out);
     /*
-     * These two send READ_INDEX and WAIT_APPLIED. They return false if the message cannot be sent
-     * now, and the next barrier_pump() retries.
+     * request_index sends READ_INDEX, and the next callback sends WAIT_APPLIED. Both return false
+     * if the message cannot be sent now, and the next barrier_pump() retries.
      */
     bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
@@ -56,8 +59,9 @@ struct barrier_port {
      */
     bool (*has_budget)(void *ctx);
     /*
-     * serve performs a read, and reject fails it with an enum ms_reject_reason. op has already been
-     * removed from all queues. If store_waits is set, serve must pass op->index to the store.
+     * The serve callback performs a read, and the reject callback fails a read with an enum
+     * ms_reject_reason. op has already been removed from all queues. If store_waits is set, the
+     * serve callback must pass op->index to the store.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -68,14 +72,16 @@ struct barrier {
     enum ms_read_mode mode;
     bool store_open;
     bool floor_passed;
-    raft_index floor; /* read_floor of the open store; linearizable reads wait for this index */
+    /* linearizable reads wait until this index is applied; the open store's read_floor */
+    raft_index floor;
 
-    struct ms_queue for_store;          /* reads waiting for the store to open */
-    struct ms_queue for_index_request;  /* reads waiting for the next READ_INDEX to be sent */
-    struct ms_queue for_index_response; /* reads waiting for the response to index_request */
-    struct ms_queue for_applied;        /* reads waiting until their index is applied */
-    uint64_t index_request;             /* id of the outstanding READ_INDEX, or 0 */
-    uint64_t applied_request;           /* id of the outstanding WAIT_APPLIED, or 0 */
+    struct ms_queue for_store;         /* reads waiting for the store to open */
+    struct ms_queue for_index_request; /* reads waiting for the next READ_INDEX to be sent */
+    /* reads waiting for the response to the outstanding READ_INDEX */
+    struct ms_queue for_index_response;
+    struct ms_queue for_applied; /* reads waiting until their index is applied */
+    uint64_t index_request;      /* id of the outstanding READ_INDEX, or 0 */
+    uint64_t applied_request;    /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
 };
 
@@ -105,8 +111,8 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 
 /*
- * Queues op to wait for `gate`, which must not be BARRIER_NOW. op->serializable and op->from must
- * be set.
+ * Queues a read to wait for the condition `gate`, which must not be BARRIER_NOW. op->serializable
+ * and op->from must be set.
  */
 void barrier_add(struct barrier *barrier, struct barrier_read *op, enum barrier_wait gate,
                  raft_index index);
@@ -133,8 +139,8 @@ void barrier_on_raft_replaced(struct barrier *barrier);
 void barrier_on_store_replaced(struct barrier *barrier);
 
 /*
- * Marks the store as readable and releases the reads that wait for it. is_new is true if the store
- * was replaced, in which case floor becomes the new read floor.
+ * Marks the store as readable and releases the reads that were waiting for it to open. is_new is
+ * true if the store was replaced. In that case, `floor` becomes the index that reads must wait for.
  */
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new);
 

@@ -80,7 +80,10 @@ void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct m
     op->copies++;
 }
 
-/* Moves the operations sent at or before limit to queue. Returns how many were moved. */
+/*
+ * Moves the operations that were sent at or before the time `limit` to `queue`. Returns how many
+ * were moved.
+ */
 static size_t move_sent(struct inflight *table, struct ms_instant limit, struct ms_queue *queue)
 {
     size_t count = 0;

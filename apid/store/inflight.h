@@ -1,5 +1,5 @@
 /*
- * Table of in-flight operations: those accepted from clients that have no result yet.
+ * Table of in-flight operations: client operations that were accepted but have no result yet.
  *
  * The table assigns sequence numbers, tracks which operations need to be sent or resent, and finds
  * an operation when its result arrives. It also provides the ack watermark, which is the lowest
@@ -81,8 +81,8 @@ void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct m
 size_t inflight_resend_all(struct inflight *table);
 
 /*
- * Queues the operations sent at or before limit for resending, after the unsent ones. Returns how
- * many were requeued.
+ * Queues for resending the operations that were sent at or before the time `limit`. They are placed
+ * after the unsent operations. Returns how many were requeued.
  */
 size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 

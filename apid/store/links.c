@@ -38,8 +38,8 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for an engine that storaged reads. The store always counts as new, because a
- * restarted storaged may have a lower applied index.
+ * Handles STORE_OPENED for an engine that only storaged can read. The store is always treated as
+ * replaced, because a restarted storaged may have a lower applied index.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -49,7 +49,7 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 }
 
 /*
- * Handles a result that this process has no memory for. storaged is not at fault, so the link stays
+ * Handles a failure to allocate memory for a result. storaged is not at fault, so the link stays
  * open. A read fails at once. A proposal waits for a resent result or for its deadline.
  */
 static void on_out_of_memory(struct store *store, const struct ms_ipc_message *message)
@@ -66,8 +66,8 @@ static void on_out_of_memory(struct store *store, const struct ms_ipc_message *m
 }
 
 /*
- * Sets *out to the message's payload in private memory, because storaged could modify the ring
- * while the payload is decoded. Returns false, after handling the error, if memory runs out.
+ * Sets *out to a private copy of the message's payload, because storaged could modify the shared
+ * ring while the payload is being decoded. If memory runs out, handles the error and returns false.
  */
 static bool get_private_payload(struct store *store, const struct ms_ipc_message *message,
                                 const uint8_t **out)
@@ -227,8 +227,8 @@ void store_take_link(struct store *store, struct ms_link *link)
         return;
     }
     /*
-     * Results may have been lost with the old link. Proposing again makes the state machine resend
-     * them.
+     * Results may have been lost with the old link. Resending the proposals makes the state machine
+     * send their results again.
      */
     proposals_send_again(store);
 }

@@ -26,9 +26,10 @@ struct worker_link {
     struct store *store;
     struct ms_link link; /* closed while the worker is down */
     void *doorbell;
-    struct ms_instant down_since; /* valid while the link is closed */
+    struct ms_instant down_since; /* time at which the link closed; valid only while it is closed */
     bool has_received; /* a message arrived on this link, proving that the worker has started */
-    struct ms_instant silent_since; /* valid while has_received is false */
+    /* time at which the worker went down; valid only while has_received is false */
+    struct ms_instant silent_since;
 };
 
 struct store {
@@ -43,8 +44,9 @@ struct store {
     struct inflight proposals;
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     bool is_full;                  /* the engine is full, as reported by storaged */
-    uint32_t alarms;               /* MS_ALARM_BIT of each active alarm, as reported by storaged */
-    uint64_t known_revision;       /* highest revision seen in any result */
+    /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
+    uint32_t alarms;
+    uint64_t known_revision; /* highest revision seen in any result */
 
     struct barrier barrier;
     struct view view;
@@ -106,8 +108,9 @@ enum store_status status_of_reject_reason(uint32_t reason);
 /* ---- worker_link.c --------------------------------------------------------------------------- */
 
 /*
- * Handles a failed send. MS_EAGAIN and MS_EPEER need no action, because sending resumes on the next
- * doorbell or the next link. Any other error is treated as a protocol violation.
+ * Handles a failed send. MS_EAGAIN and MS_EPEER need no action, because sending resumes when the
+ * peer next wakes this process or a new link is established. Any other error is treated as a
+ * protocol violation.
  */
 void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
@@ -126,8 +129,8 @@ void worker_link_close(struct worker_link *sibling);
 bool read_is_single_key(const struct store_read_request *req);
 
 /*
- * Completes a single-key read that is not in any queue. found is MS_OK, MS_ENOENT, MS_ECOMPACTED,
- * or MS_EINVAL for a future revision.
+ * Completes a single-key read that is not in any queue. `found` is the lookup status: MS_OK,
+ * MS_ENOENT, MS_ECOMPACTED, or MS_EINVAL for a future revision.
  */
 void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
                             uint64_t revision);
@@ -185,12 +188,12 @@ bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
 /* Initializes the read barrier. */
 void reads_init(struct store *store);
 
-/* Frees the queued long reads and closes the view. */
+/* Frees the queued long (multi-step) reads and closes the memory engine view. */
 void reads_fini(struct store *store);
 
 /*
- * Runs one step of a long read, resets the read budget, and pumps the read barrier. Call it once
- * per event loop iteration.
+ * Runs one step of a long (multi-step) read, resets the read budget, and calls barrier_pump(). Call
+ * this function once per event loop iteration.
  */
 void reads_pump(struct store *store);
 
@@ -208,7 +211,10 @@ void remote_send(struct store *store);
 /* Fails the pending read with this request id, if there is one, with STORE_BUSY. */
 void remote_fail_busy(struct store *store, uint64_t request);
 
-/* Releases the remote state of a read that has completed or been canceled. */
+/*
+ * Releases the state kept for a read through storaged, after the read has completed or been
+ * canceled.
+ */
 void remote_detach(struct store *store, struct store_read_request *req);
 
 /*

@@ -141,8 +141,9 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * Returns true on a follower with a known leader. A follower forwards proposals and cannot detect
- * their loss. A leader can detect it, and without a leader, proposals wait or are rejected.
+ * Returns true on a follower with a known leader. Such a node forwards proposals and cannot detect
+ * their loss. A leader can detect lost proposals, and a node without a leader delays or rejects
+ * proposals.
  */
 static bool is_forwarding(const struct store *store)
 {

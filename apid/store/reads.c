@@ -31,7 +31,10 @@ static void on_view_corrupt(struct store *store)
     worker_link_fail(&store->storaged, "memory engine is corrupt");
 }
 
-/* Completes a read that is not in any queue with the status for a view error. */
+/*
+ * Fails a read that is not in any queue, using the store status that corresponds to the view's
+ * error code.
+ */
 static void fail(struct store *store, const struct store_read_request *req, int rc)
 {
     enum store_status status = STORE_FAILED;
@@ -41,7 +44,8 @@ static void fail(struct store *store, const struct store_read_request *req, int 
     } else if (rc == MS_EBUSY) {
         status = STORE_BUSY;
     } else {
-        ms_log(MS_LOG_ERROR, "read failed", MS_F_STR("error", ms_status_text(rc)));
+        ms_log(MS_LOG_ERROR, "cannot read from the memory engine",
+               MS_F_STR("error", ms_status_text(rc)));
     }
     req->call.done(req->call.ctx, &(struct store_result){.status = status});
     if (rc == MS_ECORRUPT) {
@@ -102,7 +106,7 @@ static void end_steps(struct store *store, struct store_read_request *req)
     }
 }
 
-/* Returns the long read that should run the next step, or NULL if there is none. */
+/* Returns the long (multi-step) read whose turn is next, or NULL if there is none. */
 static struct store_read_request *next_to_step(struct store *store)
 {
     struct ms_long_read *read = ms_read_scheduler_next(&store->view.scheduler);
@@ -337,7 +341,7 @@ void reads_pump(struct store *store)
     store->iteration_bytes = 0;
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
-        /* leave half the budget for new reads, however many are queued */
+        /* leave half of the read budget for new reads, no matter how many reads are queued */
         store->iteration_bytes = half;
     }
 }

@@ -1,6 +1,5 @@
 /*
- * Reads performed by storaged, which is the only process that can open RocksDB and that tracks
- * leases.
+ * Reads performed by storaged. Only storaged can open RocksDB, and only storaged tracks leases.
  *
  * Every read is one round trip. A single-key lookup uses STORE_GET, and any other read uses
  * STORE_READ.

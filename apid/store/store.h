@@ -11,11 +11,11 @@
  * valid until one of these happens:
  *
  *   - call.done is called. It is called exactly once, possibly before the function returns.
- *   - The caller cancels the call with store_cancel(). done is not called in that case.
+ *   - The caller cancels the call with store_cancel(). call.done is not called in that case.
  *
- * The store does not touch the struct after calling done, so done may free it, reuse it, or start
- * other calls. Pointers in a result are valid only until done returns. They point into the engine's
- * pages or into the ring, so the front end makes the only copy.
+ * The store does not touch the struct after calling call.done, so the callback may free or reuse
+ * the struct, or start other calls. Pointers in a result are valid only until the callback returns.
+ * They point into the engine's pages or into the ring, so the front end makes the only copy.
  */
 #ifndef METASTORE_APID_STORE_STORE_H
 #define METASTORE_APID_STORE_STORE_H
@@ -79,9 +79,9 @@ struct store_result {
     /* raw result body, backup chunk, or the error text of a membership change */
     const uint8_t *body;
     size_t body_bytes;
-    /* for a lease read; body holds its payload (common/ipc/lease_info.h) */
+    /* result of a lease read; `body` holds the payload (common/ipc/lease_info.h) */
     const struct ms_lease_info *leases;
-    /* for a history read; also set if the revision was compacted */
+    /* result of a history read; set even if the revision was compacted */
     const struct ms_events_page *events;
     uint64_t left_bytes; /* for a backup, the bytes remaining after this chunk */
 };
@@ -125,12 +125,12 @@ void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* A request for one page of events in a key range. */
 struct store_history {
-    struct ms_events_request request; /* its filter callback, if set, receives call.ctx */
+    struct ms_events_request request; /* the request's filter callback, if set, receives call.ctx */
     raft_index index;                 /* the read waits until this index is applied */
     /*
-     * Called with call.ctx for each event in the page. The event is valid only during the call, and
-     * the callback must not call the store. An error fails the read with STORE_FAILED. A read is
-     * never restarted after the first call.
+     * Called with call.ctx for each event in the page. The event is valid only during the callback,
+     * and the callback must not call the store. If the callback returns an error, the read fails
+     * with STORE_FAILED. A read is never restarted once it has emitted an event.
      */
     ms_event_emit *emit;
 };
@@ -154,13 +154,13 @@ struct store_read_request {
     struct store_steps *steps;
 };
 
-/* Starts a read. done may be called before this function returns. */
+/* Starts a read. The done callback may run before this function returns. */
 void store_read(struct store *store, struct store_read_request *req);
 
 /*
- * Tries to complete a read immediately. Returns true if done was called, or false if the read would
- * have to wait, in which case nothing was done. req may be on the stack, which lets callers avoid
- * an allocation in the common case.
+ * Tries to complete a read immediately. Returns true if the done callback was called. Returns
+ * false, with no side effects, if the read would have to wait. req may be on the stack, which lets
+ * callers avoid an allocation in the common case.
  */
 bool store_read_now(struct store *store, const struct store_read_request *req);
 
@@ -173,8 +173,8 @@ uint64_t store_known_revision(struct store *store);
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A membership change. It is never resent: if raftd dies, the request may already have been
- * forwarded, and a second copy could undo another change made in between.
+ * A membership change. The request is never resent. If raftd dies, it may already have forwarded
+ * the request, and a second copy could undo a later change.
  */
 struct store_member_change {
     struct store_call call;
@@ -215,8 +215,8 @@ struct store_backup {
 void store_read_backup(struct store *store, struct store_backup *backup);
 
 /*
- * Ends a backup. It must be called for every backup, including complete ones, and not while a call
- * is pending.
+ * Ends a backup. Call this function for every backup, even a complete one, but never while a store
+ * call for that backup is pending.
  */
 void store_end_backup(struct store *store, struct store_backup *backup);
 
@@ -224,7 +224,10 @@ void store_end_backup(struct store *store, struct store_backup *backup);
  * ---- all calls --------------------------------------------------------------------------------
  */
 
-/* Cancels a pending call without calling done. A canceled proposal may still be applied. */
+/*
+ * Cancels a pending call without running its done callback. A canceled proposal may still be
+ * applied.
+ */
 void store_cancel(struct store_call *call);
 
 /*
@@ -265,8 +268,8 @@ struct store_options {
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err);
 
 /*
- * Closes the engine and the links, and frees the store. Pending calls are dropped without calling
- * done.
+ * Closes the engine and the links, and frees the store. Pending calls are dropped without running
+ * their done callbacks.
  */
 void store_destroy(struct store *store);
 
@@ -299,7 +302,7 @@ struct store_health {
     bool has_raft; /* `raft` holds a consistent copy of the status page */
     struct ms_raft_status raft;
     bool is_full;    /* the engine is out of memory or disk space */
-    uint32_t alarms; /* MS_ALARM_BIT of each active alarm */
+    uint32_t alarms; /* bit set of the active alarms (MS_ALARM_BIT) */
     bool is_open;    /* the store is readable and `applied` is valid */
     raft_index applied;
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */

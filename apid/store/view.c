@@ -11,7 +11,8 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
     if (view_is_open(view) && view->epoch == epoch) {
         return MS_OK;
     }
-    view_close(view); /* close first, because LMDB cannot open a file twice in one process */
+    /* close the old view first, because LMDB cannot open a file twice in one process */
+    view_close(view);
     rc = ms_memdb_open(directory, &view->db, err);
     if (rc != MS_OK) {
         view->db = NULL;

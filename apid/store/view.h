@@ -24,12 +24,13 @@ struct view {
     uint64_t epoch;                 /* epoch of the open file, from STORE_OPENED */
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
-    bool in_transaction; /* a read transaction is open, so done callbacks cannot start another */
+    /* a read transaction is open, so completion callbacks must not start another transaction */
+    bool in_transaction;
 };
 
 /*
- * Opens the memory engine in directory, unless the same epoch is already open. Returns the errors
- * of ms_memdb_open(), and leaves the view closed on error.
+ * Opens the memory engine in `directory`, unless the file with the same epoch is already open.
+ * Returns the errors of ms_memdb_open(), and leaves the view closed on error.
  */
 int view_open(struct view *view, const char *directory, uint64_t epoch, struct ms_err *err);
 
@@ -52,8 +53,8 @@ bool view_is_in_heap_index(const struct view *view);
 int view_meta(struct view *view, struct ms_store_meta *out);
 
 /*
- * Performs a read and adds its cost to *read_bytes. Calls done exactly once if it returns MS_OK,
- * and otherwise not at all.
+ * Performs a read and adds its cost to *read_bytes. The done callback runs exactly once if this
+ * function returns MS_OK, and does not run otherwise.
  *
  * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Other errors
  * are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT. After MS_ECORRUPT, the file must not be

@@ -82,7 +82,10 @@ static void mark_unsynced(struct watch *watch, uint64_t revision)
     unsynced_add(watch, revision);
 }
 
-/* Adds the event to the watch's open message. Returns false if out of memory. */
+/*
+ * Adds the event to the message that the watch is building for the current revision. Returns false
+ * if out of memory.
+ */
 static bool add_event(struct dispatch *dispatch, struct watch *watch)
 {
     const uint64_t revision = dispatch->event->kv.mod_revision;
@@ -136,7 +139,7 @@ static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
     return true;
 }
 
-/* Marks all open messages as ready, because their revision is complete. */
+/* Marks all messages under construction as ready to send, because their revision is complete. */
 static void close_revision(struct watch_hub *hub)
 {
     struct ms_queue_node *node;
@@ -172,8 +175,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /* ---- reading new events ---- */
 
 /*
- * Makes all watches unsynced after the hub's position was compacted. Each watch then checks history
- * to see whether it missed events.
+ * Marks all watches as unsynced, because compaction removed the revision that the hub was reading.
+ * Each watch then checks history to see whether it missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {

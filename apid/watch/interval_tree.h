@@ -14,7 +14,11 @@
 
 struct interval_tree_node {
     struct ms_key_range
-        range; /* Must not be a single key. The keys are borrowed while the node is in the tree. */
+        /*
+         * The key range, which must not be a single key. Its start and end keys are borrowed while
+         * the node is in the tree.
+         */
+        range;
     /* ---- private to the tree ---- */
     struct interval_tree_node *left;
     struct interval_tree_node *right;

@@ -27,8 +27,8 @@
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
 /*
- * Unsent bytes that a stream may always hold, regardless of the global limit. This keeps slow
- * clients from blocking a client that is reading.
+ * A stream may always hold this many unsent bytes, regardless of the global limit. This allowance
+ * keeps slow clients from blocking a client that is reading.
  */
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
@@ -57,7 +57,8 @@ enum message_kind {
 struct message {
     struct ms_queue_node node;        /* Links the message into hub->open or hub->ready. */
     struct ms_queue_node stream_node; /* Links the message into stream->messages. */
-    struct watch *watch;              /* The watch, while the message is in hub->open. */
+    /* The watch that the message is for. Valid only while the message is in hub->open. */
+    struct watch *watch;
     struct watch_stream *stream;
     enum message_kind kind;
     int64_t id;
@@ -81,13 +82,15 @@ struct watch_interval {
 struct watch {
     struct ms_hash_node by_id;
     union {
-        struct ms_hash_node by_key;   /* Used by a watch on a single key. */
-        struct watch_interval *range; /* Used by a watch on a range. Owned. */
+        struct ms_hash_node by_key; /* Hash table node, used if the watch is on a single key. */
+        /* Owned interval tree entry, used if the watch is on a key range. */
+        struct watch_interval *range;
     };
     struct ms_queue_node node; /* Links the watch into stream->watches. */
     struct watch_stream *stream;
     union {
-        struct message *open; /* If synced: the message for the revision being read, or NULL. */
+        /* For a synced watch, the message being built for the current revision, or NULL. */
+        struct message *open;
         struct unsynced *unsynced; /* If unsynced: the replay state. */
     };
     uint64_t from; /* First revision that the watch still needs. */
@@ -102,7 +105,10 @@ struct watch {
 
 /* Replay state of an unsynced watch. */
 struct unsynced {
-    /* Links into hub->unsynced or stream->parked. Unlinked while a reader is assigned. */
+    /*
+     * Links the watch into hub->unsynced or stream->parked. The node is in neither queue while a
+     * reader serves the watch.
+     */
     struct ms_queue_node node;
     struct watch *watch;
     struct reader *reader; /* The assigned reader, or NULL. */
@@ -134,16 +140,17 @@ struct watch_hub {
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    bool is_ready;              /* True once `next` is known. */
+    bool is_ready;              /* True once the hub knows its position in history (`next`). */
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
-    /* Commit time of the newest ready events, or 0 if there are none. */
+    /* Commit time of the newest events that are ready to send, or 0 if there are none. */
     struct ms_instant commit_at;
     /* Applied index as of the last read. 0 makes the next read run without waiting. */
     raft_index applied;
-    uint64_t open_revision; /* Revision of the messages in `open`. */
-    struct ms_queue open;   /* Messages for a revision that may still be incomplete. */
-    struct ms_queue ready;  /* Messages that are ready to send, in order. */
+    /* Revision of the messages that are still being built (the `open` queue). */
+    uint64_t open_revision;
+    struct ms_queue open;  /* Messages for a revision that may still be incomplete. */
+    struct ms_queue ready; /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
     struct ms_queue unsynced;   /* Unsynced watches waiting for a reader. */
@@ -155,7 +162,7 @@ struct watch_hub {
     struct ms_queue waiting;           /* Streams waiting for their on_ready callback. */
     bool is_draining;
 
-    /* The stream being sent to. Set to NULL if a callback closes that stream. */
+    /* The stream to which a message is being sent. Set to NULL if a callback closes that stream. */
     struct watch_stream *sending;
     size_t stream_count;
     size_t watch_count;
@@ -286,8 +293,8 @@ void watches_init(struct watch_hub *hub);
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
 
 /*
- * Removes a watch from the lookup tables and frees it. The watch must be synced and have no open
- * message.
+ * Removes a watch from the lookup tables and frees it. The watch must be synced and must have no
+ * message under construction.
  */
 void watches_destroy(struct watch *watch);
 

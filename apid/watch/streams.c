@@ -115,8 +115,8 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the watch starts after the hub's next revision. Reporting the hub's progress
- * could then move the client back to revisions that it received from another member.
+ * Returns true if the watch starts after the hub's next revision. A progress notification could
+ * then make the client resume from revisions that it has already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {
@@ -160,8 +160,8 @@ static void serve_progress_requests(struct watch_hub *hub)
 }
 
 /*
- * Queues progress notifications for a stream's watches. With the configured interval, only watches
- * that received no events are notified.
+ * Queues progress notifications for a stream's watches. If the stream uses
+ * WATCH_INTERVAL_CONFIGURED, only watches that received no events are notified.
  */
 static void notify_progress(struct watch_stream *stream)
 {

@@ -3,7 +3,7 @@
  *
  * A fixed number of readers serve the unsynced watches round-robin. A reader queues a message as
  * soon as it has a complete revision, and then moves to the next watch. A watch whose client has a
- * full backlog is parked until the client catches up. A watch that reaches the hub's position
+ * full backlog is paused until the client catches up. A watch that reaches the hub's position
  * becomes synced.
  */
 #include <assert.h>
@@ -34,7 +34,10 @@ void unsynced_init(struct watch_hub *hub)
     }
 }
 
-/* Queues an unsynced watch for a reader, or parks it if its stream's backlog is full. */
+/*
+ * Queues an unsynced watch to wait for a history reader, or pauses the watch if its stream's
+ * backlog is full.
+ */
 static void enqueue(struct unsynced *unsynced)
 {
     struct watch_stream *stream = unsynced->watch->stream;

@@ -30,8 +30,8 @@ struct watch_hub;
 /* ---- callbacks to the API front end ---- */
 
 /*
- * A reference-counted event, shared by all watches that receive it. The front end may use it only
- * during the callback.
+ * A reference-counted event, shared by all watches that receive it. The front end may use the event
+ * only during the callback that delivers it.
  */
 struct watch_event {
     struct ms_event event;
@@ -60,8 +60,8 @@ struct watch_calls {
     void (*on_ready)(void *ctx);
     void (*on_events)(void *ctx, const struct watch_message *message);
     /*
-     * Reports that a watch was canceled because the revisions it needs were compacted, up to
-     * compact_revision.
+     * Reports that a watch was canceled because it needs revisions that were compacted.
+     * compact_revision is the revision of the compaction.
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
@@ -108,7 +108,8 @@ struct watch_stream {
     struct ms_queue_node waiting; /* Links the stream into hub->waiting; see watch_wait(). */
     struct ms_queue_node progress_request; /* Links the stream into hub->progress_requests. */
     size_t unsynced_count;                 /* Number of unsynced watches. */
-    struct ms_queue messages;              /* The stream's open and ready messages. */
+    /* The stream's messages that are being built or are ready to send. */
+    struct ms_queue messages;
     size_t queued_bytes; /* Total size of the messages not yet passed to the front end. */
     int64_t next_id;
     bool has_failed;
@@ -128,8 +129,8 @@ void watch_stream_drained(struct watch_stream *stream);
 
 /*
  * Requests a progress notification for the whole stream. on_progress is called with WATCH_ALL once
- * every watch of the stream is synced. The request is dropped if any watch then starts after the
- * next revision.
+ * every watch of the stream is synced. The request is dropped if, at that point, any watch has a
+ * start revision beyond the hub's next revision.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -191,8 +192,8 @@ struct watch_options {
     struct ms_metrics *metrics;
     uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
     /*
-     * Returns true if the global limit on unsent data allows more_bytes more. If not, watches
-     * become unsynced.
+     * Returns true if another more_bytes bytes fit within the global limit on unsent data. If they
+     * do not fit, watches become unsynced.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;

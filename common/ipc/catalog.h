@@ -102,9 +102,9 @@ enum ms_ipc_type {
 
 /*
  * PROPOSE: asks raftd to replicate the command in the payload (common/kv/command.h). If raftd or
- * storaged restarts, apid resends it with the same id, and the state machine deduplicates it. The
- * response is APPLY_RESULT from storaged, or PROPOSE_REJECTED if the proposal definitely did not
- * enter the log.
+ * storaged restarts, apid resends the command with the same id, and the state machine discards
+ * duplicates. The response is APPLY_RESULT from storaged, or PROPOSE_REJECTED if the proposal
+ * definitely did not enter the log.
  */
 struct ms_propose {
     struct ms_op_id id;
@@ -119,7 +119,7 @@ enum ms_reject_reason {
     MS_REJECTED_TOO_LARGE = 4,
     /* this node was removed, so no copy of the proposal will get a result */
     MS_REJECTED_REMOVED = 5,
-    MS_REJECTED_RETRY_LATER = 6, /* propose again after the next PROPOSALS_LOST */
+    MS_REJECTED_RETRY_LATER = 6, /* resend the proposal after the next PROPOSALS_LOST message */
 };
 
 /* PROPOSE_REJECTED: this copy of the proposal did not enter the log. */
@@ -134,7 +134,7 @@ struct ms_propose_rejected {
  * request serves all waiting reads.
  */
 struct ms_read_index {
-    uint64_t request; /* unique within one apid incarnation */
+    uint64_t request; /* request id; unique within one run of the apid process */
     uint64_t deadline_ns;
 };
 
@@ -229,11 +229,11 @@ struct ms_log_durable {
 /*
  * LOG_CONF: durably records the membership (the payload, common/conf_state.h) that results from
  * applying the entry at index. It is sequenced and acknowledged like LOG_APPEND. raftd sends the
- * entry for applying only after the ack, so a state machine rebuilt from the log finds every
- * membership that it needs.
+ * entry to the state machine only after this record is acknowledged, so a state machine rebuilt
+ * from the log finds every membership that it needs.
  *
- * The record is discarded if a later LOG_APPEND overwrites the entry at index. Every committed conf
- * change gets a record, even if it has no effect, and no other entry does. The newest record is
+ * The record is discarded if a later LOG_APPEND overwrites the entry at index. Only committed conf
+ * changes get a record, and each gets one even if the change has no effect. The newest record is
  * therefore a lower bound on the commit index, and any conf change after it has not been applied
  * yet.
  */
@@ -266,9 +266,9 @@ enum ms_log_space_level {
 };
 
 /*
- * LOG_SPACE: reports a change in the disk space level or write stall state. raftd rejects proposals
- * that the level does not allow with MS_REJECTED_NO_SPACE. During a write stall, commands that grow
- * the store wait while storaged reclaims space.
+ * LOG_SPACE: reports a change in the disk space level or the write stall state. If the level does
+ * not allow a proposal, raftd rejects the proposal with MS_REJECTED_NO_SPACE. During a write stall,
+ * commands that grow the store wait while storaged reclaims space.
  */
 struct ms_log_space {
     uint32_t level; /* enum ms_log_space_level */
@@ -299,8 +299,9 @@ struct ms_apply_entries {
 };
 
 /*
- * APPLY_CONF: the payload is the membership that results from the entry at index. That entry
- * follows in the next APPLY_ENTRIES, and both are committed to the engine together.
+ * APPLY_CONF: the payload is the membership that results from the entry at `index`. That entry
+ * follows in the next APPLY_ENTRIES. storaged commits the entry and the membership to the engine
+ * together.
  */
 struct ms_apply_conf {
     raft_index index;
@@ -313,8 +314,8 @@ struct ms_apply_done {
 };
 
 /*
- * LOG_READ: requests the entries in [low, high), limited to max_bytes but always at least one. The
- * response is LOG_ENTRIES.
+ * LOG_READ: requests the entries in [low, high). The response is LOG_ENTRIES, which holds up to
+ * max_bytes of entries, but always at least one entry.
  */
 struct ms_log_read {
     uint64_t request;
@@ -334,9 +335,10 @@ struct ms_log_entries {
  * LOG_TERMS_READ: requests the indexes at which terms begin in the durable log. The response is
  * LOG_TERMS, whose payload is `count` ms_log_term_run structs in ascending order.
  *
- * The first run starts at first_index - 1, the last compacted entry. Each run extends to the start
- * of the next, and the last run extends to last_index. If there are too many runs or the log is
- * corrupt, only the newest runs are returned and first_index is raised to match.
+ * A run is a sequence of entries with the same term. The first run starts at first_index - 1, the
+ * last compacted entry. Each run extends to the start of the next, and the last run extends to
+ * last_index. If there are too many runs or the log is corrupt, only the newest runs are returned
+ * and first_index is raised to match.
  */
 struct ms_log_terms_read {
     uint64_t request;
@@ -365,9 +367,9 @@ struct ms_log_compacted {
 };
 
 /*
- * INTERNAL_PROPOSAL: asks the leader to propose the command in the payload, which has no operation
- * id. It is used for history compaction, lease expiry and lease checkpoints. Delivery is best
- * effort.
+ * INTERNAL_PROPOSAL: asks the leader to propose the command in the payload. The command has no
+ * operation id. This message is used for history compaction, lease expiry and lease checkpoints.
+ * Delivery is best effort.
  */
 struct ms_internal_proposal {
     uint64_t reserved;
@@ -379,15 +381,16 @@ struct ms_internal_proposal {
  * because a new member cannot start from a snapshot that predates its addition.
  *
  * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
- * snapshot stays readable until SNAP_CLOSE or until the link closes. While it is open, the log
- * after it is retained as long as disk space allows.
+ * snapshot stays readable until SNAP_CLOSE or until the link closes. While the session is open, the
+ * log entries after the snapshot are retained as long as disk space allows.
  *
  * The status is MS_OK, MS_ENOENT (no suitable snapshot is available now; retry later) or MS_EFULL
  * (too many open sessions).
  */
 struct ms_snap_open {
     uint64_t session;
-    raft_index min_index; /* must already be applied; 0 accepts any snapshot */
+    /* minimum snapshot index, which must already be applied; 0 accepts any snapshot */
+    raft_index min_index;
 };
 
 struct ms_snap_opened {
@@ -484,11 +487,12 @@ struct ms_snap_abandon {
 
 /*
  * APPLY_SNAPSHOT: replaces the state machine with the snapshot at index. It is sent after
- * LOG_SNAPSHOT is durable. storaged handles nothing else on the link until it responds with
- * APPLY_DONE (applied = index), which it does after sending STORE_OPENED to the apids.
+ * LOG_SNAPSHOT is durable. storaged installs the snapshot, sends STORE_OPENED to the apids, and
+ * then responds with APPLY_DONE (applied = index). Until then, it handles no other message on the
+ * link.
  *
- * If raftd or storaged dies in between, storaged completes the installation by itself. APPLY_STATE
- * therefore always reports an applied index that is contiguous with the log.
+ * If raftd or storaged dies before that response, storaged completes the installation by itself.
+ * APPLY_STATE therefore always reports an applied index that is contiguous with the log.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -537,13 +541,14 @@ struct ms_wait_done {
  */
 struct ms_store_space {
     uint32_t memory_full;
-    uint32_t alarms; /* MS_ALARM_BIT of each active alarm kind (common/kv/alarm.h) */
+    uint32_t alarms; /* bit set of the active alarm kinds (MS_ALARM_BIT, common/kv/alarm.h) */
 };
 
 /*
- * STORE_GET and STORE_READ ask storaged to read what apid cannot read itself. storaged responds
- * once to each request, after applying the request's index. Waiting requests do not block others,
- * so responses may arrive in any order. If the link closes, apid resends the pending requests.
+ * STORE_GET and STORE_READ ask storaged to read data that apid cannot read itself. storaged
+ * responds once to each request, after it has applied the log up to the request's index. Waiting
+ * requests do not block others, so responses may arrive in any order. If the link closes, apid
+ * resends the pending requests.
  */
 
 /*
@@ -581,8 +586,8 @@ enum ms_store_read_kind {
      */
     MS_STORE_READ_OP = 1,
     /*
-     * The payload is the key of a range followed by its end. The response has a page of events
-     * (common/kv/events_page.h), even if its code is MS_RESULT_COMPACTED.
+     * The payload is the start key of a range, followed by the range end. The response has a page
+     * of events (common/kv/events_page.h), even if its code is MS_RESULT_COMPACTED.
      */
     MS_STORE_READ_EVENTS = 2,
     /* There is no payload. The response has lease information (common/ipc/lease_info.h). */
@@ -598,7 +603,8 @@ struct ms_store_read {
     uint32_t pad;
     union {
         struct {
-            uint64_t page_bytes; /* get.page_bytes of a range, which the payload does not encode */
+            /* page size limit of a range read (get.page_bytes); not encoded in the payload */
+            uint64_t page_bytes;
         } op;
         struct {
             uint64_t from_revision;

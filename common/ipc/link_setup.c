@@ -1,5 +1,5 @@
 /*
- * Creates links, and attaches to and closes their ends. link.c implements sending and receiving.
+ * Creates links, attaches to link ends and closes them. link.c implements sending and receiving.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -15,7 +15,7 @@
 #include "common/kv/result.h"
 
 /*
- * Maximum size of an encoded page. It fits two values of the largest size: one event and its
+ * Maximum size of an encoded page. A page can hold two maximum-size values: one event and its
  * previous version.
  */
 #define MS_EVENTS_BODY_MAX (160u * 1024u * 1024u)

@@ -10,8 +10,8 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
 }
 
 /*
- * Returns the revision to pass to the inner reader. Keeps 0 (latest) while the store is still at
- * the scan's revision, because that lookup is cheaper.
+ * Returns the revision to pass to the wrapped reader. Returns 0 (latest) while the store is still
+ * at the scan's revision, because looking up the latest version is cheaper.
  */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {

@@ -2,8 +2,9 @@
  * Incremental scan: splits a large read into steps of bounded cost, all at the same revision.
  *
  * The scan wraps another ms_kv_reader and counts the bytes scanned, whether or not they appear in
- * the result. When the budget of a step is used up, get and walk return MS_EAGAIN. Repeating the
- * same call in the next step resumes where it stopped. No engine resources are held between steps.
+ * the result. When the budget of a step is used up, the reader's get() and walk() return MS_EAGAIN.
+ * Repeating the same call in the next step resumes where it stopped. No engine resources are held
+ * between steps.
  */
 #ifndef METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
 #define METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
@@ -29,11 +30,12 @@ struct ms_incremental_scan {
 void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
- * Starts a step with a budget of allowed_bytes and sets *out to the reader to use for it. *out does
- * not support history, and it refers to scan and to inner's context.
+ * Starts a step with a budget of allowed_bytes, and sets *out to the reader to use for that step.
+ * That reader does not support history, and it holds pointers to `scan` and to the context of
+ * `inner`.
  *
- * Returns MS_ECOMPACTED if inner can no longer read at the revision of the first step, or an error
- * from inner.
+ * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
+ * errors from `inner` are passed on.
  */
 int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner,
                               size_t allowed_bytes, struct ms_kv_reader *out);

@@ -1,10 +1,10 @@
 /*
  * Engine-independent interface for reading keys and history. apid implements it with a read
- * transaction on the memory engine, and storaged with any storage engine.
+ * transaction on the memory engine, and storaged implements it with any storage engine.
  *
  * The callbacks have the same semantics as the corresponding functions in common/kv/memdb.h. Data
- * returned by get is valid until the next call. Data passed to a visitor is valid only during that
- * call, and a visitor must not call the reader.
+ * returned by get() is valid until the next call. Data passed to a visitor is valid only during
+ * that call, and a visitor must not call the reader.
  */
 #ifndef METASTORE_COMMON_KV_KV_READER_H
 #define METASTORE_COMMON_KV_KV_READER_H

@@ -3,16 +3,14 @@
 #define STEP_BYTES ((size_t)512 << 10)
 
 /*
- * Budgets for the inline attempt. The attempt is wasted work for a long read, so the budget shrinks
- * once BUSY_QUEUE_LENGTH long reads are queued.
+ * Budgets for the first, inline attempt at a read. The attempt is wasted work if the read turns out
+ * to be long, so the budget shrinks once BUSY_QUEUE_LENGTH long reads are queued.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
 #define BUSY_QUEUE_LENGTH 16
 
-/*
- * When the reads other than the oldest hold this much memory in total, only the oldest read runs.
- */
+/* If all reads except the oldest together hold this much memory, only the oldest read runs. */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
 int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,

@@ -1,9 +1,10 @@
 /*
  * Batches the commands from the apids and proposes them to the core.
  *
- * The commands found in one wakeup are copied out of the shared rings once and proposed as a single
- * batch. A batch stays pending if there is no leader or too much is uncommitted. Once the batch is
- * full, further commands wait in the rings, which applies backpressure to the apids.
+ * Each time raftd wakes up, it copies the waiting commands out of the shared rings once and
+ * proposes them as a single batch. A batch stays pending if there is no leader or there is too much
+ * uncommitted data. Once the batch is full, further commands wait in the rings, which applies
+ * backpressure to the apids.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_H
 #define METASTORE_RAFTD_API_PROPOSALS_H
@@ -63,7 +64,7 @@ int proposals_add(struct proposals *proposals, struct api_client_ref from,
 int proposals_submit(struct proposals *proposals, struct raft *raft);
 
 /*
- * Rejects the proposals whose deadline has passed, or every proposal if all is true. Returns the
+ * Rejects the proposals whose deadline has passed, or every proposal if `all` is true. Returns the
  * number of rejected proposals.
  */
 size_t proposals_reject(struct proposals *proposals, struct ms_instant now, bool all,

@@ -28,7 +28,7 @@
 struct read_waiter {
     struct api_client_ref from; /* Set only for a request from an apid. */
     bool admin;
-    bool local; /* True for the request that raftd makes for itself. */
+    bool local; /* True for the read that raftd itself requests; see read_queue_add_local(). */
     uint64_t request;
     uint64_t deadline_ns;
     /* Sequence number of the ReadIndex request that covers this read, or 0 if none was sent yet. */
@@ -42,8 +42,8 @@ struct read_queue {
     uint64_t last_seq;
     struct ms_instant sent_at;
     /*
-     * Result of raftd's local request, which is the cluster's commit index at that time.
-     * READ_QUEUE_UNKNOWN until the result arrives.
+     * The cluster's commit index, as returned by raftd's own ReadIndex request. READ_QUEUE_UNKNOWN
+     * until the result arrives.
      */
     raft_index local_index;
     bool local_pending;
@@ -89,15 +89,15 @@ void read_queue_retry(struct read_queue *queue);
 void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
- * Completes all reads that a ReadIndex result covers. A nonzero reason means that this node cannot
- * reach the index, and the reads are rejected with that reason.
+ * Completes all reads that a ReadIndex result covers. A nonzero `reason` means that this node
+ * cannot catch up to the read index, so the reads are rejected with that reason.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                          uint32_t reason, struct api_clients *clients);
 
 /*
- * Rejects the reads whose deadline has passed, or every read if all is true, with
- * MS_REJECTED_NO_LEADER.
+ * Rejects reads with MS_REJECTED_NO_LEADER: every read if `all` is true, and otherwise only the
+ * reads whose deadline has passed.
  */
 void read_queue_reject(struct read_queue *queue, struct ms_instant now, bool all,
                        struct api_clients *clients);

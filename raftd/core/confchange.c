@@ -221,7 +221,7 @@ int confchange_leave_joint(struct tracker *tracker, const char **reason)
 
         assert(progress != NULL);
         progress->is_learner = true;
-        /* Cannot overflow, because every learner is already a member. */
+        /* The list cannot overflow, because every learner is already a member. */
         (void)core_ids_add(&conf->learners, id);
     }
     conf->learners_next.count = 0;
@@ -298,7 +298,7 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 
 /*
  * Rebuilds a joint configuration. Removes the outgoing voters from the incoming half, then adds the
- * incoming voters, the learners and learners_next.
+ * incoming voters, the learners and the future learners (learners_next).
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

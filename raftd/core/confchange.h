@@ -29,7 +29,10 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
 int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool auto_leave,
                            const struct raft_change *changes, size_t count, const char **reason);
 
-/* Leaves a joint configuration. Drops the outgoing half and turns learners_next into learners. */
+/*
+ * Leaves a joint configuration. Drops the outgoing half and turns the members in learners_next into
+ * learners.
+ */
 int confchange_leave_joint(struct tracker *tracker, const char **reason);
 /*
  * Applies a change by calling confchange_simple(), confchange_enter_joint() or

@@ -160,7 +160,8 @@ int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_
     uint8_t *bytes = NULL;
     int rc = raft_conf_change_encode(change, NULL, 0, &entry.len_bytes);
 
-    if (rc == MS_ERANGE) { /* The change is valid, and len_bytes is its size. */
+    /* With no output buffer, MS_ERANGE means that the change is valid and len_bytes is its size. */
+    if (rc == MS_ERANGE) {
         rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);
     }
     if (rc != MS_OK) {
@@ -242,7 +243,10 @@ static int read_field(struct reader *reader, struct field *field)
     }
 }
 
-/* Reads the next field. Returns false at the end of the input, or if *rc is or becomes an error. */
+/*
+ * Reads the next field. Returns false at the end of the input, or if *rc holds an error from this
+ * or an earlier call.
+ */
 static bool next_field(struct reader *reader, struct field *field, int *rc)
 {
     if (*rc != MS_OK || reader->at == reader->end) {

@@ -231,7 +231,10 @@ int core_follower_step(struct raft *raft, const struct raft_message *message)
         return forward_request(raft, message, "index reading");
     }
     if (message->type == RAFT_MSG_TRANSFER_LEADER) {
-        /* A dropped request is not reported. The requester sees that the leader has not changed. */
+        /*
+         * A dropped transfer request is not reported. The requester notices that the leader has not
+         * changed.
+         */
         (void)forward_request(raft, message, "leader transfer");
     } else if (message->type == RAFT_MSG_READ_INDEX_RESP) {
         core_reads_complete_local(raft, message->read_id, message->index);

@@ -141,9 +141,9 @@ static void append_rejected(struct raft *raft, struct progress *progress,
              raft->id, message->reject_hint, message->log_term, message->from, message->index);
     if (message->log_term > 0) {
         /*
-         * The peer's entry at the hint has term log_term, and its earlier entries have no higher
-         * term. The logs therefore cannot match where the leader's term is higher, and the next
-         * probe skips all such entries. This needs at most one probe per term (Raft 5.3).
+         * The peer's entry at the hinted index has term log_term, and its earlier entries have no
+         * higher term. Leader entries with a higher term therefore cannot match, and the next probe
+         * skips them all. As a result, at most one probe per term is needed (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -170,8 +170,8 @@ static void advance_progress(struct raft *raft, struct progress *progress, raft_
         break;
     case RAFT_PROGRESS_SNAPSHOT:
         /*
-         * Resume replication if the log continues from the peer's position, whichever snapshot the
-         * peer installed.
+         * Resume replication if the leader's log has the entries after the peer's match index,
+         * regardless of which snapshot the peer installed.
          */
         if (progress->match + 1 >= raftlog_first_index(&raft->log)) {
             char buffer[PROGRESS_TEXT_MAX];
@@ -192,8 +192,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore a stale acknowledgment, unless it responds to a probe of a peer that was missing
-     * nothing.
+     * Ignore an acknowledgment that does not advance the match index, unless the peer is being
+     * probed and confirms its current match index.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -226,7 +226,8 @@ static int append_response(struct raft *raft, struct progress *progress,
         return MS_OK; /* The response was sent before this member was removed and added again. */
     }
     if (!message->reject && message->index > raftlog_last_index(&raft->log)) {
-        return MS_ECORRUPT; /* The peer claims entries of this term that the leader never had. */
+        /* The peer acknowledges entries in this term that the leader never had. */
+        return MS_ECORRUPT;
     }
     progress->recent_active = true;
     if (message->reject) {
@@ -304,7 +305,8 @@ static void transfer_leader(struct raft *raft, struct progress *progress)
     core_log(raft, INFO, "%lx [term %lu] starts to transfer leadership to %lx", raft->id,
              raft->term, target);
     /*
-     * The transfer is aborted, and proposals resume, after one election timeout (Raft thesis 3.10).
+     * If the transfer does not finish within one election timeout, it is aborted and proposals
+     * resume (Raft thesis 3.10).
      */
     raft->election_elapsed = 0;
     raft->lead_transferee = target;

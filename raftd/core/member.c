@@ -52,7 +52,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /* The new quorum has committed entries that the old quorum had not. */
+        /* The quorum of the new configuration has committed additional entries. */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {

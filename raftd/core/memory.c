@@ -220,9 +220,9 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * The allocation behind message_list.items. A message array moves between the queue, struct
- * raft_ready and a message's responses as a bare pointer. The capacity is stored before the items
- * so that any owner can grow or free the array.
+ * The allocation that holds message_list.items. Only the pointer to the items is passed between the
+ * queue, struct raft_ready and a message's responses. The capacity is therefore stored just before
+ * the items, so that any owner can grow or free the array.
  */
 struct message_array {
     size_t capacity;

@@ -1,8 +1,8 @@
 /*
  * Queues outgoing messages.
  *
- * A vote or an append acknowledgment must remain true after a crash (Raft thesis 3.8), so these
- * responses are held until the pending writes are durable. All other messages can be sent
+ * A node must still honor its votes and append acknowledgments after a crash (Raft thesis 3.8), so
+ * these responses are held until the pending writes are durable. All other messages can be sent
  * immediately.
  */
 #include <assert.h>

@@ -63,9 +63,9 @@ struct progress {
     enum quorum_vote vote;
     uint64_t read_acked; /* Highest read round that the member has confirmed in this term. */
     /*
-     * Distinguishes members that used the same id within one term. A member that was removed and
-     * added again may have lost its log, so its earlier responses must be ignored. The value is 0
-     * for a member that has been in the configuration since the term began.
+     * Session number, which distinguishes members that used the same id within one term. A member
+     * that was removed and added again may have lost its log, so its earlier responses must be
+     * ignored. The value is 0 for a member that has been in the configuration since the term began.
      */
     uint64_t session;
     struct inflights inflights;

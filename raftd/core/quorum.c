@@ -10,7 +10,8 @@ static raft_index committed_by(const struct raft_ids *voters, quorum_acked_fn ac
     raft_index best = 0;
 
     if (voters->count == 0) {
-        return UINT64_MAX; /* An empty half must not limit a joint quorum. */
+        /* An empty half of a joint configuration must not limit the commit index. */
+        return UINT64_MAX;
     }
     /* Try each acknowledged index, and keep the highest index that a majority has reached. */
     for (size_t i = 0; i < voters->count; i++) {
@@ -47,7 +48,7 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
     size_t undecided = 0;
 
     if (voters->count == 0) {
-        return QUORUM_WON; /* An empty half must not block a joint quorum. */
+        return QUORUM_WON; /* An empty half of a joint configuration must not block the election. */
     }
     for (size_t i = 0; i < voters->count; i++) {
         enum quorum_vote v = vote(ctx, voters->ids[i]);

@@ -31,8 +31,8 @@ raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct 
                                   quorum_acked_fn acked, const void *ctx);
 
 /*
- * Returns the result of an election that needs a majority in both halves. An empty half counts as
- * won.
+ * Returns the result of an election that needs a majority in both halves of a joint configuration.
+ * An empty half counts as won.
  */
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,
                                       const struct raft_ids *outgoing, quorum_vote_fn vote,

@@ -44,7 +44,11 @@
 #define RAFT_APPLY_THREAD  ((node_id)(UINT64_MAX - 1)) /* Pseudo node id of the state machine. */
 #define RAFT_NO_LIMIT      UINT64_MAX
 
-#define RAFT_MEMBERS_MAX  64 /* Maximum number of members: voters of both halves plus learners. */
+/*
+ * Maximum number of members, including learners and the voters in both halves of a joint
+ * configuration.
+ */
+#define RAFT_MEMBERS_MAX  64
 #define RAFT_CHANGES_MAX  64 /* Maximum number of single changes in one configuration change. */
 #define RAFT_OUTBOX_MAX   (1u << 16) /* Maximum number of messages waiting for raft_ready(). */
 #define RAFT_READS_MAX    (1u << 14) /* Maximum number of reads waiting for a quorum. */
@@ -65,7 +69,8 @@ struct raft_alloc {
 /*
  * Reference count for an immutable byte buffer. Entries point into such buffers, so all entries of
  * one received frame or one proposal batch share its memory without copying. The caller may embed
- * this struct in its own. destroy is called when the last reference is released.
+ * this struct in a struct of its own. The destroy callback is called when the last reference is
+ * released.
  */
 struct raft_buffer {
     size_t refs;
@@ -81,13 +86,16 @@ int raft_buffer_create(const struct raft_alloc *alloc, size_t len_bytes,
 /* Takes a reference to the buffer. Accepts NULL. */
 void raft_buffer_ref(struct raft_buffer *buffer);
 
-/* Drops a reference, and destroys the buffer with the last reference. Accepts NULL. */
+/* Drops a reference, and destroys the buffer if that was the last reference. Accepts NULL. */
 void raft_buffer_release(struct raft_buffer *buffer);
 
 enum raft_entry_type {
     RAFT_ENTRY_NORMAL = 0,
     RAFT_ENTRY_CONF_CHANGE = 1, /* Data is a single change; see raft_conf_change_decode(). */
-    /* Data is a list of changes and a transition. Empty data leaves a joint configuration. */
+    /*
+     * Data is a list of changes and a transition. An entry with empty data ends the joint
+     * configuration.
+     */
     RAFT_ENTRY_CONF_CHANGE_V2 = 2,
 };
 
@@ -128,9 +136,7 @@ struct raft_slice raft_slice_ref(const struct raft_slice *slice);
 /* Drops the slice's reference and empties the slice. */
 void raft_slice_release(struct raft_slice *slice);
 
-/*
- * Returns the size of an entry in protobuf encoding. Message size limits are measured in this unit.
- */
+/* Returns the size of an entry in protobuf encoding. Message size limits apply to this size. */
 uint64_t raft_entry_encoded_bytes(const struct raft_entry *entry);
 /*
  * Returns how many leading entries fit into max_bytes. The result is at least 1 unless count is 0.
@@ -163,7 +169,7 @@ struct raft_conf_state {
 
 /*
  * Reference-counted snapshot metadata. The caller manages the state machine's contents. `data` may
- * identify or contain them, and the core passes it through without reading it.
+ * identify or hold those contents. The core passes `data` through without reading it.
  */
 struct raft_snapshot {
     size_t refs;
@@ -185,7 +191,7 @@ int raft_snapshot_create(const struct raft_alloc *alloc, raft_index index, raft_
 /* Takes a reference to the snapshot and returns the snapshot. Accepts NULL. */
 struct raft_snapshot *raft_snapshot_ref(struct raft_snapshot *snapshot);
 
-/* Drops a reference, and frees the snapshot with the last reference. Accepts NULL. */
+/* Drops a reference, and frees the snapshot if that was the last reference. Accepts NULL. */
 void raft_snapshot_release(struct raft_snapshot *snapshot);
 
 /*
@@ -270,14 +276,17 @@ struct raft_message {
     union {
         raft_index reject_hint;
         /*
-         * In MsgHeartbeatResp, how long the sender will not vote for another node. The caller sets
-         * and reads it to implement leader leases.
+         * In MsgHeartbeatResp, the time for which the sender promises not to vote for another node.
+         * The caller sets and reads this field to implement leader leases.
          */
         uint64_t lease_guarantee_ms;
     };
     union {
         uint64_t read_round; /* In heartbeats, the read round to confirm, or 0 for none. */
-        /* In MsgApp and MsgSnap, the recipient's membership session. The response echoes it. */
+        /*
+         * In MsgApp and MsgSnap, the recipient's session number (see struct progress). The response
+         * echoes this number.
+         */
         uint64_t session;
     };
     struct raft_read_id read_id;
@@ -474,8 +483,8 @@ struct raft;
  */
 int raft_create(const struct raft_options *options, struct raft **out);
 /*
- * Frees the node. Accepts NULL. A struct raft_ready and messages taken from it stay valid for as
- * long as the allocator does.
+ * Frees the node. Accepts NULL. Any struct raft_ready, and any message taken from one, stays valid
+ * for the lifetime of the allocator.
  */
 void raft_destroy(struct raft *raft);
 
@@ -487,10 +496,10 @@ int raft_tick(struct raft *raft);
  */
 int raft_campaign(struct raft *raft);
 /*
- * Allows or forbids campaigning, which is initially allowed. A node that replaces a lost member
- * must not campaign while the configuration still refers to the lost member under the same id. The
- * replacement replays old configurations from the log, and in one of those the lost member may have
- * been a quorum by itself.
+ * Allows or forbids campaigning, which is initially allowed. A node that replaces a lost member and
+ * reuses its id must not campaign while the configuration still refers to the lost member. The new
+ * node replays old configurations from the log, and the lost member may have been the only voter in
+ * one of those configurations.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -589,7 +598,10 @@ struct raft_read_state {
 struct raft_ready {
     bool has_soft_state;
     bool has_hard_state;
-    /* True if entries, term or vote changed and must be durable before the messages are sent. */
+    /*
+     * True if the entries, term or vote changed. The change must be durable before the messages are
+     * sent.
+     */
     bool must_sync;
     struct raft_soft_state soft_state;
     struct raft_hard_state hard_state;

@@ -102,8 +102,8 @@ bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id)
 /* ---- reading ---- */
 
 /*
- * Extends *stable with the unstable entries before `end` that fit into max_bytes. Leaves *stable
- * unchanged if allocation fails.
+ * Extends *stable with as many of the unstable entries before `end` as fit into max_bytes. Leaves
+ * *stable unchanged if allocation fails.
  */
 static void join_unstable(const struct raftlog *log, raft_index end, uint64_t max_bytes,
                           struct raft_slice *stable)

@@ -73,13 +73,14 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
                   struct raft_slice *out);
 
 /*
- * Returns the index of the first given entry that is missing from the log or has a different term
- * there. Returns 0 if the log contains all of the entries. A term conflict is logged.
+ * Compares the given entries with the log, and returns the index of the first entry that is missing
+ * or has a different term. Returns 0 if the log contains all of the entries. A term conflict is
+ * logged.
  */
 raft_index raftlog_find_conflict(const struct raftlog *log, const struct raft_entry *entries,
                                  size_t count);
 /*
- * Finds the highest index, at most `index`, whose term is at most `term` or is unknown. An unknown
+ * Finds the last entry at or before `index` whose term is unknown or is at most `term`. An unknown
  * term is returned as 0.
  */
 struct entry_id raftlog_find_by_term(const struct raftlog *log, raft_index index, raft_term term);
@@ -113,7 +114,7 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
  */
 void raftlog_applied_to(struct raftlog *log, raft_index index, uint64_t bytes);
 
-/* Returns the total encoded size of the entries, which is the unit of max_applying_bytes. */
+/* Returns the total encoded size of the entries. max_applying_bytes limits this size. */
 uint64_t core_entries_encoded_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

@@ -97,8 +97,8 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * Report the last entry of the log even if an earlier write contains it, because writes
-     * complete in order. step_lower_term() ignores a response from an older term.
+     * Report the last entry of the log even if that entry belongs to an earlier write. This is safe
+     * because writes complete in order. step_lower_term() ignores a response from an older term.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);
@@ -231,7 +231,7 @@ int raft_ready(struct raft *raft, struct raft_ready *out)
     if (raft->options.async_storage) {
         push_storage_append(raft, &ready);
         push_storage_apply(raft, &ready, &responses);
-        /* Free the array if no MsgStorageApply took it. */
+        /* Free the responses array if no MsgStorageApply took ownership of it. */
         core_list_clear(&raft->options.alloc, &responses);
     } else {
         route_after_append(raft, &ready);

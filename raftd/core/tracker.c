@@ -88,7 +88,10 @@ struct progress *tracker_find(struct tracker *tracker, node_id id)
 
 void tracker_voters(const struct tracker *tracker, struct raft_ids *out)
 {
-    /* Cannot overflow, because all voters are members and the number of members is limited. */
+    /*
+     * The union cannot overflow, because all voters are members and the number of members is
+     * limited.
+     */
     (void)core_ids_union(&tracker->conf.voters, &tracker->conf.voters_outgoing, out);
 }
 

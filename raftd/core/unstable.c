@@ -101,7 +101,7 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
     }
     /*
      * Existing slices may reference the truncated entries, so copy the remaining entries to the
-     * spare block instead of overwriting.
+     * spare block instead of overwriting the current block.
      */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);

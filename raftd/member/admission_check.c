@@ -34,8 +34,8 @@ static enum peers_rejection reject_cluster(struct admission *admission,
 }
 
 /*
- * Validates a hello while this node is joining. The node adopts the cluster id of the first listed
- * peer that admits it, and from then on admits any node of that cluster.
+ * Validates a hello while this node is joining. The node adopts the cluster id of the first peer in
+ * --cluster that admits it, and from then on admits any node of that cluster.
  */
 static enum peers_rejection check_while_joining(struct admission *admission,
                                                 const struct peers_hello *peer_hello, char *text,

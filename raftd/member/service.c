@@ -118,7 +118,7 @@ static void finish_request(struct member_service *service, struct request *reque
     const struct request done = *request;
     char copy[MS_MEMBER_TEXT_BYTES];
 
-    /* text may point into the request, which is cleared next. */
+    /* Copy `text`, because it may point into the request, which is about to be cleared. */
     (void)snprintf(copy, sizeof(copy), "%s", text);
     *request = (struct request){0};
     service->count--;
@@ -322,7 +322,8 @@ static void advance(struct member_service *service, struct request *request, str
         return;
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
-        request->sent_term = 0; /* A later term is applied, so the old leader's proposal is lost. */
+        /* An entry from a later term has been applied, so the old leader's proposal is lost. */
+        request->sent_term = 0;
         request->retry_at = now;
     }
     if (request->sent_term != 0) {
@@ -436,8 +437,8 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * The core can accept the next change now. Register immediately, because a replaced data
-     * directory cannot be detected until its data id is registered.
+     * The core can accept the next change now. Register the members' data ids immediately, because
+     * a replaced data directory cannot be detected until its data id is registered.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};
@@ -453,7 +454,7 @@ void member_service_applied(struct member_service *service, raft_index index, ra
     }
 }
 
-/* Returns true if the membership already satisfies the goal. */
+/* Returns true if the membership already reflects the requested change. */
 static bool is_fulfilled(const struct ms_conf_state *conf, const struct member_goal *goal)
 {
     const struct ms_conf_member *member = membership_find(conf, goal->id);

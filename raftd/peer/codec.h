@@ -46,8 +46,8 @@ int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *
 
 /*
  * Decodes a message that node `from` sent to node `to`. If owner is not NULL, it keeps `bytes`
- * alive and the entries reference it. Otherwise the entry data is copied. On MS_OK the caller must
- * release *out. On error *out is unchanged.
+ * alive, and the entries hold references to owner. Otherwise the entry data is copied. On MS_OK the
+ * caller must release *out. On error *out is unchanged.
  *
  *   MS_EPROTO   The message is malformed, has a local-only type, or names the wrong sender.
  *   MS_ENOMEM   Allocation failed.

@@ -71,7 +71,7 @@ static bool is_commit_update(const struct raft_message *message)
     return message->type == RAFT_MSG_APP && message->entries.count == 0;
 }
 
-/* Returns true if `message` conveys everything that the held update does. */
+/* Returns true if `message` carries all the information in the delayed commit index update. */
 static bool supersedes(const struct raft_message *message, const struct raft_message *update)
 {
     return message->term == update->term && message->commit >= update->commit &&

@@ -27,10 +27,11 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Updates are not delayed until this commit index has been sent. 0 if there is no such index.
+     * Updates are sent without delay until this commit index has been sent. 0 if there is no such
+     * index.
      */
     raft_index urgent_index;
-    /* The held update. message.to is RAFT_NONE if no update is held. */
+    /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
     struct raft_message message;
     struct ms_instant due; /* Time at which the held update must be sent. */
 };

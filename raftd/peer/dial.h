@@ -58,9 +58,10 @@ struct peer_dial {
 };
 
 /*
- * Starts a connection attempt. The caller must first set tcp, loopback_only, attempt and done.
- * After MS_OK, done is called later, unless tcp is closed while no lookup is pending. On failure,
- * returns MS_ENOMEM or one of the errors listed for done.
+ * Starts a connection attempt. The caller must first set the fields `tcp`, `loopback_only`,
+ * `attempt` and `done`. After MS_OK, the `done` callback is called later, unless the socket is
+ * closed while no DNS lookup is pending. On failure, returns MS_ENOMEM or one of the errors listed
+ * for the `done` callback.
  */
 int peer_dial_start(struct peer_dial *dial, uv_loop_t *loop, const struct peer_target *target);
 

@@ -90,7 +90,7 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
 
 struct peer_handshake_result {
     enum peers_rejection reason;
-    char text[PEER_HANDSHAKE_TEXT_MAX + 1]; /* Printable and NUL-terminated. */
+    char text[PEER_HANDSHAKE_TEXT_MAX + 1]; /* The text is printable and NUL-terminated. */
 };
 
 /*

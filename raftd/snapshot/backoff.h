@@ -3,7 +3,7 @@
  *
  * The core resends a snapshot as soon as a failure is reported to it, so the backoff delays that
  * report. The first failure is reported immediately. The delay then doubles with each failure, up
- * to a maximum. The caller supplies the time and reports to the core.
+ * to a maximum. The caller supplies the current time and reports the failures to the core.
  */
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
@@ -24,7 +24,10 @@ struct snapshot_failures {
     node_id peer; /* 0 if the slot is unused. */
     uint32_t consecutive;
     uint64_t start_offset; /* File offset at which the last failed transfer started. */
-    /* True if the last failure must still be reported to the core, at the time in due. */
+    /*
+     * True if the last failure has not been reported to the core yet. `due` is the time to report
+     * it.
+     */
     bool waiting;
     struct ms_instant due;
     struct ms_instant last;

@@ -13,8 +13,8 @@
 #include "raftd/core/raft.h"
 
 /*
- * Soft limit on the entry bytes in one message. It is lower than the ring's limit, because storaged
- * attends to other work only between messages.
+ * Soft limit on the entry bytes in one message. This limit is lower than the ring's limit, because
+ * storaged can do other work only between messages.
  */
 #define ENTRIES_MESSAGE_BYTES (256u * 1024u)
 

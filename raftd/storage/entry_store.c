@@ -66,8 +66,8 @@ void entry_store_reset(struct entry_store *store, raft_index base_index, raft_te
 }
 
 /*
- * Ensures capacity for extra more entries at the end of the array, by moving the cached entries to
- * the front or by growing the array.
+ * Ensures capacity for `extra` more entries at the end of the array, by moving the cached entries
+ * to the front or by growing the array.
  */
 static int reserve(struct entry_store *store, size_t extra)
 {

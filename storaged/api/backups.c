@@ -125,7 +125,8 @@ static int read_chunk(const struct api_backup *backup, uint8_t *dst, size_t len_
     }
     memset(dst + stored_bytes, 0, len_bytes - stored_bytes);
     (void)posix_fadvise(backup->fd, (off_t)(backup->offset + stored_bytes), READ_AHEAD_BYTES,
-                        POSIX_FADV_WILLNEED); /* only a hint, so errors are ignored */
+                        /* the read-ahead advice is only a hint, so errors are ignored */
+                        POSIX_FADV_WILLNEED);
     return MS_OK;
 }
 

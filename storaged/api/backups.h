@@ -17,13 +17,18 @@
 /* Maximum number of concurrent backups across all apids. */
 #define API_BACKUPS_MAX 4
 
-/* Bit that is set in this module's snapshot request ids and never in the supervisor's. */
+/*
+ * Bit that is set in this module's snapshot request ids and never in the supervisor's request ids.
+ */
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
 struct api_backup {
     uint64_t snapshot_request_id; /* 0 if this slot is free */
     uint32_t instance;
-    /* false if the backup has ended or only awaits the outcome of its snapshot request */
+    /*
+     * false if the backup has ended, even if the slot is still waiting for its snapshot request to
+     * complete
+     */
     bool is_active;
     bool chunk_requested; /* the apid is waiting for the chunk at offset */
     uint64_t request;
@@ -37,8 +42,8 @@ struct api_backups {
     struct api_backup list[API_BACKUPS_MAX];
     uint64_t last_request_id;
     /*
-     * Requests a snapshot. The outcome arrives through api_backups_taken() or api_backups_failed(),
-     * possibly before this callback returns.
+     * Requests a snapshot. The result is delivered through api_backups_taken() or
+     * api_backups_failed(), possibly before this callback returns.
      */
     void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
     void *ctx;

@@ -121,7 +121,7 @@ static size_t find(const struct apply_step *step)
     return at;
 }
 
-/* Activates an alarm. Activating an alarm that is already active returns the same result. */
+/* Activates an alarm. The result is the same whether or not the alarm was already active. */
 static int activate(struct apply_step *step)
 {
     struct apply_alarms *alarms = &step->apply->alarms;

@@ -20,8 +20,8 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term)
 }
 
 /*
- * Returns the sample to overwrite next. Level 0 gets every second sample, level 1 gets every second
- * of the remaining samples, and so on.
+ * Returns the sample to overwrite next. Every other sample goes to level 0. Of the remaining
+ * samples, every other sample goes to level 1, and so on.
  */
 static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {

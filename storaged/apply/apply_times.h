@@ -34,8 +34,8 @@ struct apply_times_sample {
 };
 
 /*
- * Initially zeroed. The fields are atomic to order the stores, which keeps the data valid even if
- * the writer is killed at any instruction.
+ * Initially zeroed. The fields are atomic so that writes to them happen in order. This keeps the
+ * data valid even if the writer is killed at any instruction.
  */
 struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */

@@ -1,6 +1,6 @@
 /*
- * Executes a plan in a single revision. Sub-revisions follow the order of the operations, and key
- * order within a range delete.
+ * Executes a plan (the precomputed changes of an operation) in a single revision. Sub-revisions are
+ * assigned in the order of the operations. Within a range delete, they are assigned in key order.
  */
 #include <assert.h>
 #include <string.h>
@@ -56,7 +56,7 @@ struct key_header {
 
 struct key_batch {
     const struct apply_plan *plan;
-    size_t earlier_effects; /* number of effects that precede this delete */
+    size_t earlier_effects; /* number of changes in the plan that precede this delete */
     uint8_t *keys;          /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;

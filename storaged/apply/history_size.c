@@ -1,9 +1,9 @@
 /*
  * History size buckets. Adjacent buckets are merged when the array is full.
  *
- * The buckets are stored in two metadata records, each named by the tag and one letter: 'm' for the
- * closed buckets and 'o' for the open bucket. A bucket is encoded as its revision and its byte
- * count, each 8 bytes and little-endian.
+ * The buckets are stored in two metadata records, each named by the record tag and one letter: 'm'
+ * for the closed buckets and 'o' for the open (still growing) bucket. A bucket is encoded as its
+ * revision and its byte count, each 8 bytes and little-endian.
  */
 #include "storaged/apply/history_size.h"
 

@@ -19,7 +19,7 @@
 #include "storaged/engine/engine.h"
 
 #define HISTORY_SIZE_BUCKETS_MAX 64
-/* The open bucket is closed once it holds this many bytes. */
+/* The newest (open) bucket is closed once it holds this many bytes. */
 #define HISTORY_SIZE_BUCKET_BYTES (UINT64_C(256) << 10)
 /* Overhead of one key version in a snapshot, in addition to its key and value. */
 #define HISTORY_SIZE_VERSION_BYTES 56
@@ -64,8 +64,8 @@ static inline uint64_t history_size_replaced_bytes(const struct history_size *hi
 void history_size_drop(struct history_size *history_size, uint64_t revision);
 
 /*
- * Returns the lowest revision whose compaction leaves at most bytes_max bytes of history, or 0 if
- * history is already that small.
+ * Returns the lowest revision to compact to so that at most bytes_max bytes of history remain.
+ * Returns 0 if the history is already that small.
  */
 uint64_t history_size_compaction_target(const struct history_size *history_size,
                                         uint64_t bytes_max);

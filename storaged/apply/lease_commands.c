@@ -1,8 +1,8 @@
 /*
  * Lease commands: grant, renew, checkpoint, revoke and expire.
  *
- * This code reads no clock. Expiry is an ordinary command that carries the renewal index on which
- * the leader's timer was based. If the lease has been renewed since, the expiry has no effect.
+ * This code reads no clock. Expiry is an ordinary command. It carries the log index of the renewal
+ * that started the leader's timer. If the lease has been renewed since, the expiry has no effect.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -186,9 +186,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * One batch of a lease's keys to delete. The engine lists the keys in attachment order, but they
- * must be deleted in key order. Each scan therefore collects the smallest remaining keys that fit
- * in the buffer.
+ * One batch of a lease's keys to delete. The engine lists the keys in the order in which they were
+ * attached, but they must be deleted in key order. Each scan therefore collects the smallest
+ * remaining keys that fit in the buffer.
  */
 struct key_batch {
     struct attached {
@@ -339,7 +339,10 @@ int apply_revoke(struct apply_step *step)
     uint32_t deleted = 0;
     int rc = delete_keys(step, &deleted);
 
-    /* A key-owned lease was already revoked when its key was deleted. */
+    /*
+     * A lease that belongs to a single key (MS_OP_OWN_LEASE) was already revoked when that key was
+     * deleted.
+     */
     if (rc == MS_OK &&
         lease_table_find(step->apply->lease_table, step->command->lease.lease) != NULL) {
         rc = lease_table_revoke(step->apply->lease_table, step->apply->engine,

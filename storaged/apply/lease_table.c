@@ -322,5 +322,6 @@ int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history
     lease_name(id, prefix);
     prefix[0] = ENGINE_RECORD_ATTACHED;
     rc = engine_records_with_prefix(engine, prefix, sizeof(prefix), on_attached, &scan, err);
-    return rc == MS_EAGAIN ? MS_OK : rc; /* MS_EAGAIN means that visit ended the scan */
+    /* MS_EAGAIN means that the `visit` callback ended the scan */
+    return rc == MS_EAGAIN ? MS_OK : rc;
 }

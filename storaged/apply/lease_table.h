@@ -65,8 +65,7 @@ int lease_table_create(struct lease_table **out);
 void lease_table_destroy(struct lease_table *lease_table);
 
 /*
- * Loads an empty table from the engine's metadata records. Returns MS_ECORRUPT if a record is
- * invalid.
+ * Loads the engine's lease records into an empty table. Returns MS_ECORRUPT if a record is invalid.
  */
 int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err);
 
@@ -91,8 +90,8 @@ void lease_table_each(const struct lease_table *lease_table,
                       void (*visit)(void *ctx, const struct lease *lease), void *ctx);
 
 /*
- * Writes the lowest lease ids greater than `after` to ids, in ascending order and at most max of
- * them. Sets *count to the number written. Returns MS_ENOMEM if allocation fails.
+ * Writes up to `max` lease ids to `ids` in ascending order, starting with the lowest id greater
+ * than `after`. Sets *count to the number written. Returns MS_ENOMEM if allocation fails.
  */
 int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids,
                      size_t max, size_t *count);

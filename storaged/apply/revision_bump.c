@@ -3,19 +3,22 @@
 #include "storaged/apply/private.h"
 
 /*
- * 2020-01-01 in Unix milliseconds. Counting from this date keeps terms and revisions below 2^53 for
- * a long time.
+ * 2020-01-01 in Unix milliseconds. The first term after a restore is derived from the time since
+ * this date, which keeps terms and revisions below 2^53 for a long time.
  */
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * Range of terms that are treated as restore times. TERM_MIN is the start of 2025, and TERM_MAX
- * keeps the revision from overflowing.
+ * Range of terms that are interpreted as the timestamp of a restore. TERM_MIN corresponds to the
+ * start of 2025, and TERM_MAX keeps the revision from overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
-/* One day, added to the term if the clock is earlier than a previous restore. */
+/*
+ * One day in milliseconds. It is added to the term if the clock shows a time before a previous
+ * restore.
+ */
 #define TERM_STEP UINT64_C(86400000)
 
 static const uint8_t record_name[] = {ENGINE_RECORD_RESTORED};

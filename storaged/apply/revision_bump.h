@@ -28,7 +28,10 @@
 /* Revisions per term. This exceeds any cluster's average number of revisions per millisecond. */
 #define REVISION_BUMP_PER_TERM UINT64_C(2048)
 
-/* Amount added to the revision if a wrong clock keeps the term from yielding a higher revision. */
+/*
+ * Amount added to the revision if the clock is wrong and the revision derived from the term would
+ * not be higher than the current revision.
+ */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*

@@ -44,7 +44,10 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
     return rc;
 }
 
-/* Raises the watermark and drops the chunks below it, at most SESSIONS_CHUNKS_MAX of them. */
+/*
+ * Raises the session's watermark (the lowest sequence number whose outcome is kept) and drops the
+ * chunks below the watermark. At most SESSIONS_CHUNKS_MAX chunks are dropped.
+ */
 static int raise_watermark(struct sessions *sessions, struct session *session, uint64_t watermark,
                            struct engine *engine, struct ms_err *err)
 {
@@ -192,7 +195,7 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
     struct session_chunk *found =
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
-    /* An eviction and a raised watermark may each touch all chunks of one session. */
+    /* Evicting a session and raising a watermark may each change all chunks of one session. */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
     }

@@ -46,8 +46,8 @@
 #define SESSIONS_CHUNK 64
 
 /*
- * Maximum number of chunks per session. Beyond this, the watermark rises and the oldest outcomes
- * are dropped.
+ * Maximum number of chunks per session. Beyond this limit, the session's oldest outcomes are
+ * dropped and its watermark (the lowest sequence number kept) rises.
  */
 #define SESSIONS_CHUNKS_MAX 1024
 
@@ -89,7 +89,10 @@ struct sessions_entry {
     struct ms_op_id id;
     uint64_t ack_seq;     /* the client has received all results below this sequence number */
     raft_index log_index; /* index of the operation's log entry */
-    /* for a duplicate, the stored outcome; otherwise the OUTCOME_BODY_* flags must be clear */
+    /*
+     * for a duplicate, the stored outcome; for a new operation, an outcome without OUTCOME_BODY_*
+     * flags
+     */
     struct op_outcome outcome;
     const uint8_t *body; /* result body of a new operation; borrowed */
     size_t body_bytes;
@@ -98,7 +101,8 @@ struct sessions_entry {
 enum sessions_lookup {
     SESSIONS_NEW,       /* first occurrence: execute the operation */
     SESSIONS_DUPLICATE, /* already executed: return the stored outcome */
-    SESSIONS_FORGOTTEN, /* below the watermark: the outcome was acknowledged or dropped */
+    /* the outcome is no longer stored, because it was acknowledged or dropped */
+    SESSIONS_FORGOTTEN,
 };
 
 /* Creates an empty session table. Returns MS_ENOMEM if allocation fails. */
@@ -108,7 +112,7 @@ int sessions_create(struct sessions **out);
 void sessions_destroy(struct sessions *sessions);
 
 /*
- * Loads an empty table from the engine's metadata records. Returns MS_ECORRUPT if a record is
+ * Loads the engine's session records into an empty table. Returns MS_ECORRUPT if a record is
  * invalid.
  */
 int sessions_load(struct sessions *sessions, struct engine *engine, struct ms_err *err);

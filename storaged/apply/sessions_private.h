@@ -17,10 +17,10 @@ struct session_chunk {
 };
 
 /*
- * One client's session. Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than
- * SESSIONS_CHUNKS_MAX values, so no two chunks share an array element. The most recently written
- * chunk always exists and holds the current watermark and last_index. Loading restores both values
- * from that chunk.
+ * One client's session. The watermark is the lowest sequence number whose outcome is kept. Chunk
+ * numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values, so no
+ * two chunks share an array element. The most recently written chunk always exists and holds the
+ * current watermark and last_index. Loading restores both values from that chunk.
  */
 struct session {
     uint64_t client_id;

@@ -11,8 +11,8 @@
 
 /*
  * Creates the directory with mode 0700 if it is missing. The parent must exist. Then fsyncs the
- * directory and its parent, which also covers entries that an earlier process created but did not
- * sync.
+ * directory and its parent. This also persists directory entries that an earlier process created
+ * but did not sync.
  *
  * If out_fd is not NULL, it receives a descriptor that the caller must close. On failure, leaves
  * *out_fd unchanged and returns MS_ENOSPC, MS_EIO or, if the path is too long, MS_EINVAL.

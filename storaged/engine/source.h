@@ -8,7 +8,7 @@
 #include "common/kv/kv_reader.h"
 #include "storaged/engine/engine.h"
 
-/* Both pointers are borrowed while the source is in use. err may be NULL. */
+/* Both pointers in this struct are borrowed while the reader is in use. `err` may be NULL. */
 struct engine_source {
     struct engine *engine;
     struct ms_err *err;

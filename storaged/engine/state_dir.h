@@ -20,7 +20,7 @@
 
 #define STATE_DIR_PATH_BYTES (4096 + 128)
 
-/* The location of one state. */
+/* The location of one state (an LMDB environment or a RocksDB database). */
 struct state_location {
     uint64_t epoch; /* unique for each state */
     char path[STATE_DIR_PATH_BYTES];
@@ -57,9 +57,9 @@ struct state_dir {
 };
 
 /*
- * Closes the state directory, whose engines must already be closed. Set `stopped` for a graceful
- * shutdown, which allows deleting data that can be rebuilt from snapshots and the log. Accepts
- * NULL.
+ * Closes the state directory, whose engines must already be closed. Pass true for `stopped` in a
+ * graceful shutdown. This allows deleting data that can be rebuilt from snapshots and the log.
+ * Accepts NULL.
  */
 void state_dir_close(struct state_dir *state_dir, bool stopped);
 
@@ -73,8 +73,8 @@ int state_dir_checkpoint(const struct state_dir *state_dir, struct engine *engin
 
 /*
  * Opens the state left by a previous process. If no usable state exists, sets *out to NULL and
- * *invalid_reason to a static string, and returns MS_OK. A corrupt durable state fails with
- * MS_ECORRUPT.
+ * *invalid_reason to a static string, and returns MS_OK. Returns MS_ECORRUPT if a durable state is
+ * corrupt.
  */
 int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
                             const char **invalid_reason, struct ms_err *err);
@@ -121,7 +121,10 @@ uint64_t state_dir_epoch(const struct state_dir *state_dir);
  */
 const char *state_dir_path(const struct state_dir *state_dir);
 
-/* Makes an existing epoch the state in use. This function is for implementations only. */
+/*
+ * Makes the state with an existing epoch number the state in use. Only implementations of struct
+ * state_dir call this function.
+ */
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch);
 
 #endif

@@ -21,9 +21,9 @@
 #define APPEND_STAGING_CHUNK_ENTRIES 256
 
 /*
- * Callback that protects the received snapshot (index, term) from removal, because the log is about
- * to restart after that snapshot. Returns false if the snapshot does not exist. The log must not be
- * changed in that case.
+ * Callback that protects the received snapshot with this index and term from removal, because the
+ * log is about to be reset to start after that snapshot. Returns false if the snapshot does not
+ * exist. The log must not be changed in that case.
  */
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 

@@ -55,14 +55,14 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must stall writes. */
 struct log_thread_write_stall {
-    bool stalls; /* Stall writes now, unless they are being rejected. */
+    bool stalls; /* Stall writes now, unless writes are already being rejected. */
     /* When the log is low on disk space, stall writes instead of rejecting them. */
     bool waits_for_space;
 };
 
 /*
- * Events that the log thread reports to its owner. Each field holds the most recent value. A detail
- * field is zero if its flag is false.
+ * Events that the log thread reports to its owner. Each field holds the most recent value. If an
+ * event's flag is false, the fields that describe that event are zero.
  */
 struct log_thread_events {
     bool failed; /* The log thread has failed and exited. The process must exit too. */
@@ -124,7 +124,7 @@ void log_thread_set_write_stall(struct log_thread *thread,
 /* Returns a borrowed descriptor that is readable while events are pending. */
 int log_thread_fd(const struct log_thread *thread);
 
-/* Moves the pending events to *out and resets the descriptor of log_thread_fd(). */
+/* Moves the pending events to *out and resets the descriptor returned by log_thread_fd(). */
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*

@@ -114,8 +114,8 @@ void log_thread_take_requests(struct log_thread *thread)
     pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
         /*
-         * A link that is still pending is obsolete: a newer link replaces it, or its raftd has died
-         * too.
+         * A link that is still pending is obsolete, because either a newer link replaces it or the
+         * raftd at its other end has died too.
          */
         older = pending->link;
         pending->link = requests->link;

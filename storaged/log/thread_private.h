@@ -16,7 +16,8 @@ struct log_thread_requests {
     bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
-    struct log_thread_write_stall write_stall; /* Not cleared by log_thread_take_requests(). */
+    /* log_thread_take_requests() does not clear this field. */
+    struct log_thread_write_stall write_stall;
 };
 
 struct log_thread {

@@ -37,12 +37,15 @@
 #define HEADER_BYTES (HEADER_WORDS * sizeof(uint64_t))
 #define CONTENT_AT   4096
 #define PART_FILE    "image.part"
-/* Small enough to stay in the CPU cache between hashing and writing. */
+/*
+ * Size of one copy step, chosen so that the data stays in the CPU cache between hashing and
+ * writing.
+ */
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
- * After 1/ESTIMATE_AFTER_DIVISOR of the time limit, a copy is abandoned as soon as its rate shows
- * that it cannot finish in time.
+ * Once 1/ESTIMATE_AFTER_DIVISOR of the time limit has passed, a copy is abandoned if it is too slow
+ * to finish in time.
  */
 #define ESTIMATE_AFTER_DIVISOR 8
 
@@ -133,8 +136,8 @@ out:
 /* ---- writing ------------------------------------------------------------------------------- */
 
 /*
- * Fails if the checkpoint would use more than half of the free disk space, which the log needs
- * more.
+ * Fails if the checkpoint would use more than half of the free disk space, because the log has
+ * priority for that space.
  */
 static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
 {
@@ -180,7 +183,8 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     }
     (void)close(copy.to);
     if (rc != MS_OK) {
-        (void)unlink(path); /* If this fails, the file has no header and is ignored. */
+        /* If unlink() fails, the remaining file has no header and is ignored. */
+        (void)unlink(path);
     }
     return rc;
 }

@@ -25,8 +25,10 @@ struct memory_space {
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
     uint32_t unmeasured_commits;  /* Commits since the last measurement. */
     uint64_t measured_file_bytes; /* File size at the last measurement. */
-    bool cannot_grow;             /* The file system had no space to extend the reserve. */
-    bool exhausted; /* cannot_grow is set, and the file also has too few free pages. */
+    /* The file system had no space to preallocate more of the file. */
+    bool cannot_grow;
+    /* The file cannot grow (cannot_grow is true) and also has too few free pages. */
+    bool exhausted;
     bool full;
 };
 
@@ -53,8 +55,8 @@ int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct 
 void memory_space_committed(struct memory_space *space);
 
 /*
- * Counts the free pages to compute the exact usage, and retries a reserve allocation that failed
- * earlier.
+ * Counts the free pages to compute the exact usage. Also retries preallocating file space if an
+ * earlier attempt failed.
  */
 int memory_space_measure(struct memory_space *space, struct ms_err *err);
 

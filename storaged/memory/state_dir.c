@@ -45,7 +45,11 @@
 struct memory_state_dir {
     struct state_dir base;
     int parent_fd; /* The parent directory. */
-    int owner_fd;  /* The owner file, which this process has locked. */
+    /*
+     * Descriptor of the file that records which node owns the directory. This process has locked
+     * the file.
+     */
+    int owner_fd;
     int marker_fd;
     bool marker_is_new;
     char name[NAME_BYTES]; /* Name of the state directory within its parent. */
@@ -53,7 +57,9 @@ struct memory_state_dir {
     const char *invalid_reason;
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
-    /* True after a crash, which the checkpoint's contents may have caused. */
+    /*
+     * True if storaged crashed. The contents of the shutdown checkpoint may have caused the crash.
+     */
     bool checkpoint_is_suspect;
     uint64_t data_id;
 };
@@ -65,7 +71,8 @@ static int read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
     ssize_t got = ms_file_read_at(fd, dst, dst_bytes - 1, 0);
 
     if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot read file");
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot read a file while checking the memory directory");
     }
     dst[got] = '\0';
     return MS_OK;
@@ -105,7 +112,7 @@ static int owner_text(const struct memory_state_dir_options *options, char *dst,
 
 /* ---- epochs -------------------------------------------------------------------------------- */
 
-/* Returns the space allocated to the LMDB file of the epoch in use. */
+/* Returns the space allocated to the LMDB file of the state that is in use. */
 static uint64_t occupied_bytes(const struct memory_state_dir *dir)
 {
     char path[NAME_BYTES + sizeof("/" MS_MEMDB_DATA_FILE)];
@@ -236,7 +243,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
     } else if (options->previous_end == MS_END_CRASHED) {
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
-        /* The removed file may have recorded a crash. */
+        /* The crash marker file is missing, and it may have recorded a crash. */
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
@@ -300,9 +307,10 @@ static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_e
 }
 
 /*
- * Removes the current user's state directories whose node is not running and whose data directory
- * no longer exists. A directory without an owner file is skipped, because it may still be being
- * created. Errors are ignored, because a leftover directory only wastes space.
+ * Removes abandoned state directories of the current user. A directory is abandoned if its node is
+ * not running and its data directory no longer exists. A directory without an owner file is
+ * skipped, because another process may still be creating it. Errors are ignored, because a leftover
+ * directory only wastes space.
  */
 static void remove_leftovers(const struct memory_state_dir *dir)
 {

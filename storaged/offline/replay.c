@@ -30,11 +30,18 @@ struct replay {
     struct engine *engine;
     struct apply *apply;
     struct engine_snapshot *result;
-    /* The engine's sink during loading, and the caller's sink during export. */
+    /*
+     * The sink that items are forwarded to: the engine's sink during loading, and the caller's sink
+     * during export.
+     */
     struct engine_sink next;
     uint64_t created_ms;           /* Creation time of the backup. */
     uint64_t last_stable_revision; /* Revisions up to and including this one are not shifted. */
-    uint64_t shift; /* Amount added to later revisions. It is 0 until replay_finish(). */
+    /*
+     * Amount added to the revisions after last_stable_revision. It is 0 until replay_finish() is
+     * called.
+     */
+    uint64_t shift;
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 

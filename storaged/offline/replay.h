@@ -4,8 +4,8 @@
  * Conditions in these entries refer to revisions assigned by earlier entries. The entries are
  * therefore applied in a temporary engine, exactly as the old cluster applied them. Some entries
  * may never have been committed, and the old cluster may have assigned their revisions to other
- * values. On export, the suffix's revisions are therefore shifted, in order, into a range that was
- * never used (storaged/apply/revision_bump.h).
+ * values. To avoid such conflicts, the export shifts the suffix's revisions into a range that was
+ * never used, and preserves their order (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.
@@ -27,9 +27,8 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
                   struct ms_err *err);
 
 /*
- * Finishes loading the state, given the backup's header in info. Sets *suffix to a sink for a
- * second pass over the backup. That sink applies the log suffix records and ignores all other
- * items.
+ * Finishes loading the state. info is the backup's header. Sets *suffix to a sink for a second pass
+ * over the backup. That sink applies the log suffix records and ignores all other items.
  */
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
                         struct engine_sink *suffix, struct ms_err *err);

@@ -2,9 +2,9 @@
  * Creates the data directory of a new cluster's node from a backup.
  *
  * A backup is a snapshot (snapshot/format.h). The restored node has a log that begins immediately
- * after that snapshot. It has the same keys, history, revision and stored operation results, but a
- * new cluster membership. Nodes restored from the same file with the same membership get the same
- * cluster ID, which differs from the old cluster's ID.
+ * after that snapshot. The node has the same keys, history, revision and stored operation results
+ * as the backup, but a new cluster membership. Nodes restored from the same file with the same
+ * membership get the same cluster ID, which differs from the old cluster's ID.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
 #define METASTORE_STORAGED_OFFLINE_RESTORE_H

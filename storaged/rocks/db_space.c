@@ -47,7 +47,7 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
 
     db->lib.delete_file_in_range_cf(db->db, db->cfs[cf], (const char *)first, first_bytes,
                                     (const char *)last, last_bytes, &text);
-    /* A later compaction removes whatever remains. */
+    /* Ignore errors, because a later compaction removes any files that remain. */
     (void)rocks_library_result(db, "cannot delete files", text, NULL);
 }
 

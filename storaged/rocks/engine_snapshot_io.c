@@ -91,8 +91,8 @@ static int send_reversed(const struct key_revs *at, const struct engine_sink *si
 }
 
 /*
- * Sends the revisions of a key that has more than ENGINE_REVS_MAX of them, by iterating backward
- * from its oldest version.
+ * Sends the revisions of a key that has more than ENGINE_REVS_MAX revisions. Iterates backward,
+ * starting at the key's oldest version.
  */
 static int send_backwards(const struct engine_snapshot *snapshot, const struct key_revs *at,
                           const struct engine_sink *sink, struct ms_err *err)
@@ -324,7 +324,7 @@ static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
 static int install_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
     /*
-     * Leave the previous version unknown. Looking it up for every change would dominate the
+     * Record the previous version as unknown. Looking it up for every change would dominate the
      * installation time.
      */
     const struct rocks_layout_prev prev = {.tombstone = change->tombstone, .is_known = false};

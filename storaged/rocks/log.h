@@ -15,7 +15,8 @@
 
 struct rocks_log_options {
     const char *directory; /* Created if missing. The parent directory must exist. */
-    size_t batch_bytes;    /* Maximum size of one batch. It should hold several requests. */
+    /* Maximum size of one batch. A batch should be large enough for several requests. */
+    size_t batch_bytes;
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;
     unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */

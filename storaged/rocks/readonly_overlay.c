@@ -14,7 +14,8 @@
 #include "common/file.h"
 
 /*
- * Returns true for the SST files and the files that list them. RocksDB recreates all other files.
+ * Returns true if the overlay needs a link to this file, that is, if it is an SST file or a file
+ * that lists the SST files. RocksDB recreates all other files.
  */
 static bool is_needed(const char *name)
 {

@@ -55,7 +55,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     }
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
-    /* A torn write can be repaired once the disk is writable again. */
+    /* Report MS_EIO, because a torn write can be repaired once the disk is writable again. */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }
 

@@ -4,8 +4,8 @@
  *   DIRECTORY/epoch-N/   one database
  *
  * Each database durably records whether it is complete, and the newest complete database is the
- * current state. No separate pointer file is needed. Newer databases were interrupted while being
- * built, and older ones have been replaced.
+ * current state. No separate pointer file is needed. Any newer database is left over from an
+ * interrupted build, and any older database is obsolete.
  */
 #ifndef METASTORE_STORAGED_ROCKS_STATE_DIR_H
 #define METASTORE_STORAGED_ROCKS_STATE_DIR_H
@@ -16,8 +16,8 @@
 
 /*
  * Opens the state directory, creating it if necessary. The parent directory must exist. The options
- * in `engine`, except engine->directory, apply to every engine opened or created in this directory.
- * Returns MS_EINVAL if the path is too long, or MS_ENOSPC, MS_EIO or MS_ENOMEM.
+ * in `engine` apply to every engine opened or created in this directory, but engine->directory is
+ * ignored. Returns MS_EINVAL if the path is too long, or MS_ENOSPC, MS_EIO or MS_ENOMEM.
  */
 int rocks_state_dir_open(const char *directory, const struct rocks_engine_options *engine,
                          struct state_dir **out, struct ms_err *err);

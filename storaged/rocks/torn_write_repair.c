@@ -219,7 +219,7 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/* The torn write rule to apply, and whether to detect only instead of truncating. */
+/* Selects the torn write rule, and whether a torn write is truncated or only detected. */
 struct repair_options {
     enum rocks_torn_write_rule rule;
     bool detect_only;

@@ -16,11 +16,14 @@
 
 /* Specifies how many writes the interrupted sync may have covered. */
 enum rocks_torn_write_rule {
-    /* One write. An invalid record followed by the start of another write is corruption. */
+    /*
+     * The sync covered one write. An invalid record followed by the start of another write is
+     * corruption.
+     */
     ROCKS_TORN_WRITE_SINGLE,
     /*
-     * Several writes. Everything from the first invalid record on is truncated. The caller must be
-     * able to detect that the database has reverted to an older state.
+     * The sync may have covered several writes. The file is truncated at the first invalid record.
+     * The caller must be able to detect that the database has reverted to an older state.
      */
     ROCKS_TORN_WRITE_MULTIPLE,
 };

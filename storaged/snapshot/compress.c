@@ -61,7 +61,11 @@ int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *pay
     done = ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload,
                              payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
-        return no_memory(err); /* dst fits the worst case, so only an allocation can fail. */
+        /*
+         * dst is large enough for the worst case, so the only possible error is a failed
+         * allocation.
+         */
+        return no_memory(err);
     }
     *compressed = done;
     return MS_OK;

@@ -49,7 +49,7 @@
 #define SNAPSHOT_CHUNK_BYTES        (256 * 1024)
 #define SNAPSHOT_CHUNK_HEADER_BYTES 16
 #define SNAPSHOT_COMPRESSED_BIT     UINT32_C(0x80000000)
-/* Header size in format 1. Fields of later formats follow these bytes. */
+/* Header size in format 1. Later formats add their new fields after these bytes. */
 #define SNAPSHOT_HEADER_BYTES      64
 #define SNAPSHOT_ENGINE_NAME_BYTES 8
 

@@ -14,9 +14,10 @@
 #include "storaged/snapshot/receiver.h"
 
 /*
- * A transfer is active from its SNAP_RECEIVE until its final SNAP_PROGRESS is sent or it is
- * canceled. A canceled receiver exits asynchronously and can outlive its transfer. The next
- * receiver starts only after that exit, because both could write to the same file.
+ * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
+ * final SNAP_PROGRESS is sent or the transfer is canceled. A canceled receiver thread exits
+ * asynchronously and can outlive its transfer. The next receiver starts only after that thread has
+ * exited, because both could write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */

@@ -33,7 +33,10 @@ void snapshot_incoming_destroy(struct snapshot_incoming *in);
  */
 int snapshot_incoming_fd(const struct snapshot_incoming *in);
 
-/* Resets the descriptor and picks up the receiver thread's progress or final status. */
+/*
+ * Clears the event on the descriptor returned by snapshot_incoming_fd(), and collects the receiver
+ * thread's progress or final status.
+ */
 void snapshot_incoming_collect(struct snapshot_incoming *in);
 
 /*

@@ -26,15 +26,15 @@
 /*
  * If no entry has been applied yet, sets *info to the state after the first log entry. That entry
  * is a leader's initial entry and does not change the store. Does nothing if entries have been
- * applied. Returns MS_EUNAVAILABLE if the log is empty too.
+ * applied. Returns MS_EUNAVAILABLE if nothing has been applied and the log is empty.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                              struct ms_err *err);
 
 /*
- * Writes the durable log entries after the index applied to sink. May be called from any thread.
- * Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Errors from the log
- * and the sink are passed on.
+ * Writes to sink the durable log entries whose index is greater than `applied`. May be called from
+ * any thread. Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Errors
+ * from the log and the sink are passed on.
  */
 int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
                               const struct engine_sink *sink, struct ms_err *err);

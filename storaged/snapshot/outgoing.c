@@ -17,8 +17,9 @@
 
 enum session_state {
     SESSION_FREE = 0,
-    SESSION_WAITING,  /* Waiting for a snapshot to be created. */
-    SESSION_REJECTED, /* Freed after SNAP_OPENED has reported the error. */
+    SESSION_WAITING, /* Waiting for a snapshot to be created. */
+    /* The session was rejected. It is freed after SNAP_OPENED has reported the error. */
+    SESSION_REJECTED,
     SESSION_OPEN,
 };
 
@@ -114,7 +115,7 @@ static struct session *find_free(struct snapshot_outgoing *out)
 
 /* ---- corrupt snapshots ---- */
 
-/* Quarantines a corrupt snapshot and marks the sessions reading it as failed. */
+/* Quarantines a corrupt snapshot, and marks all sessions that are reading it as failed. */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
                                 const struct ms_err *why)
 {
@@ -192,8 +193,8 @@ static void reject(struct session *session, int status)
 }
 
 /*
- * Opens the newest snapshot for the session if its index is high enough. Otherwise the session
- * keeps waiting.
+ * Opens the newest snapshot for the session if the snapshot's index is high enough. Otherwise the
+ * session keeps waiting.
  */
 static void try_open(struct snapshot_outgoing *out, struct session *session)
 {

@@ -1,10 +1,10 @@
 /*
  * Serves snapshot files to raftd, which sends them to followers.
  *
- * Each session holds an open file, so it stays readable even if the snapshot is removed. Chunks are
- * read directly into the IPC ring, on the owner thread. They usually come from the page cache,
- * because they were written recently or read ahead. A read that does wait for the disk does not
- * delay commits, because the log has its own thread.
+ * Each session keeps its snapshot file open, so the data stays readable even if the file is
+ * removed. Chunks are read directly into the IPC ring, on the owner thread. They usually come from
+ * the page cache, because they were written recently or read ahead. A read that does wait for the
+ * disk does not delay commits, because the log has its own thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
@@ -39,8 +39,8 @@ int snapshot_outgoing_fd(const struct snapshot_outgoing *out);
 void snapshot_outgoing_reset(struct snapshot_outgoing *out);
 
 /*
- * Handles SNAP_OPEN: starts a session. Returns MS_EPROTO if the session already exists. Other
- * errors come from ms_link_send().
+ * Handles SNAP_OPEN: starts a session. Returns MS_EPROTO if the session already exists. Errors from
+ * ms_link_send() are passed on.
  */
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
                            struct ms_link *link);
@@ -57,18 +57,19 @@ void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
  */
 void snapshot_outgoing_collect(struct snapshot_outgoing *out);
 /*
- * Returns true if the snapshot may be used as a backup. Otherwise starts verifying it and returns
- * false. Call this function again after the verification has finished.
+ * Returns true if the snapshot has passed verification and may be used as a backup. Otherwise
+ * starts verifying the snapshot and returns false. In that case, call this function again after the
+ * verification has finished.
  */
 bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
                                        const struct snapshot_file *file);
 /*
- * Returns true once after a corrupt snapshot was quarantined. The caller should then create a new
- * snapshot.
+ * Returns true if a corrupt snapshot has been quarantined since the last call. The caller should
+ * then create a new snapshot.
  */
 bool snapshot_outgoing_needs_replacement(struct snapshot_outgoing *out);
 
-/* Handles SNAP_READ by sending SNAP_DATA immediately. Errors are those of ms_link_send(). */
+/* Handles SNAP_READ by sending SNAP_DATA immediately. Errors from ms_link_send() are passed on. */
 int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_read *message,
                            struct ms_link *link);
 
@@ -78,7 +79,10 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
  */
 bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_index *min_index);
 
-/* Opens the newly created snapshot for every waiting session that it satisfies. */
+/*
+ * Opens the newly created snapshot for every waiting session for which the snapshot is recent
+ * enough.
+ */
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /* Rejects all waiting sessions. Call it when no snapshot can be created. */
@@ -87,7 +91,8 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
 /*
  * Returns the lowest snapshot index among open sessions, or 0 if there are none. The log should be
  * retained from that index on. A session is ignored once the log after its snapshot exceeds the
- * limit below, so that a stalled or slow follower cannot block log compaction forever.
+ * size limit (see SNAPSHOT_OUTGOING_LOG_FACTOR), so that a stalled or slow follower cannot block
+ * log compaction forever.
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
                                           struct log_store *store);
@@ -103,8 +108,8 @@ raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
 bool snapshot_outgoing_is_due(const struct snapshot_outgoing *out);
 
 /*
- * Sends as many pending SNAP_OPENED messages as fit into the link. Errors are those of
- * ms_link_send().
+ * Sends as many pending SNAP_OPENED messages as fit into the link. Errors from ms_link_send() are
+ * passed on.
  */
 int snapshot_outgoing_send_opened(struct snapshot_outgoing *out, struct ms_link *link);
 

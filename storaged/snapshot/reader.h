@@ -3,7 +3,7 @@
  *
  * The reader gets its bytes from a callback and passes the decoded items to an engine_sink. Memory
  * use is bounded by the largest item actually present in the input. A forged length field or
- * compressed chunk cannot increase it.
+ * compressed chunk cannot make the reader use more memory.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_READER_H
 #define METASTORE_STORAGED_SNAPSHOT_READER_H
@@ -17,8 +17,8 @@
 struct snapshot_reader;
 
 /*
- * Source of a snapshot's bytes. read fills dst with the next len_bytes, and sets *got to less than
- * that only at the end of the input.
+ * Source of a snapshot's bytes. The read callback copies the next len_bytes bytes to dst and stores
+ * the number copied in *got. That number is less than len_bytes only at the end of the input.
  */
 struct snapshot_input {
     int (*read)(void *ctx, uint8_t *dst, size_t len_bytes, size_t *got, struct ms_err *err);

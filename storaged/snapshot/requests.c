@@ -53,7 +53,8 @@ void snapshot_requests_add(struct snapshot_requests *requests,
 }
 
 /*
- * Opens the snapshot and passes it to the requester, or fails the request if it cannot be opened.
+ * Opens the snapshot and passes it to the requester. Fails the request if the snapshot cannot be
+ * opened.
  */
 static void respond(const struct snapshot_requests *requests, const struct snapshot_request *req,
                     const struct snapshot_files *files, const struct snapshot_file *file)

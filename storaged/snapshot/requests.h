@@ -51,14 +51,14 @@ void snapshot_requests_init(struct snapshot_requests *requests,
                             const struct snapshot_requests_events *events);
 
 /*
- * Returns true if a request has arrived since the last snapshot_requests_run() and a snapshot at
- * index would satisfy a pending request.
+ * Returns true if a request has arrived since the last snapshot_requests_run(), and a snapshot at
+ * the given index would satisfy a pending request.
  */
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
  * Queues a request, or fails it immediately if the queue is full. The request's minimum index is
- * raised to applied, the current applied index.
+ * raised to `applied`, which is the current applied index.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                            const struct ms_control_take_snapshot *req, raft_index applied);
@@ -73,13 +73,16 @@ bool snapshot_requests_run(struct snapshot_requests *requests, const struct snap
                            struct ms_instant now);
 
 /*
- * Marks all requests for a backup with the log suffix as begun, and returns true if there are any.
- * The caller must then start the backup and pass its outcome to snapshot_requests_complete_backup()
- * or snapshot_requests_fail().
+ * Sets the `begun` flag of every request that needs a backup with the log suffix. Returns true if
+ * there are any such requests. The caller must then start the backup and pass its outcome to
+ * snapshot_requests_complete_backup() or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 
-/* Completes all begun requests with the finished backup, then closes outcome->backup_fd. */
+/*
+ * Delivers the finished backup to all requests marked by snapshot_requests_begin_backup(), then
+ * closes outcome->backup_fd.
+ */
 void snapshot_requests_complete_backup(struct snapshot_requests *requests,
                                        const struct snapshot_outcome *outcome);
 

@@ -3,8 +3,8 @@
  *
  * A peer that reports a corrupt snapshot may be wrong, because its own memory, disk or software
  * version can cause the failure. This module therefore reads the whole file on a background thread,
- * and only that result is acted on. One snapshot is verified at a time. Further reports about the
- * snapshot that last passed verification are ignored.
+ * and the node acts only on the result of that check. One snapshot is verified at a time. Further
+ * reports about the snapshot that last passed verification are ignored.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 #define METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
@@ -29,7 +29,7 @@ bool snapshot_reverify_is_busy(const struct snapshot_reverify *reverify);
 
 /*
  * Starts verifying the snapshot that is open as fd (borrowed). Does nothing if a verification is
- * already running or if this snapshot was the last to pass.
+ * already running or if this is the snapshot that most recently passed verification.
  */
 void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct snapshot_file *file,
                              int fd);

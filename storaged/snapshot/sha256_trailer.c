@@ -14,8 +14,8 @@
 #include "storaged/snapshot/chunk.h"
 
 /*
- * etcd's tools consider a file complete if its length is a multiple of UNIT_BYTES plus the size of
- * the SHA-256.
+ * etcd's tools consider a file complete if its length is (n * UNIT_BYTES) + the size of a SHA-256
+ * hash, for some integer n.
  */
 #define UNIT_BYTES 512
 

@@ -20,14 +20,14 @@
 uint64_t snapshot_padded_bytes(uint64_t size_bytes);
 
 /*
- * Limits source to the snapshot itself if the file has a trailer. source must be positioned at the
- * start of the file. A file without a trailer is read to its end.
+ * If the file has a trailer, makes `source` stop reading where the trailer begins. A file without a
+ * trailer is read to its end. `source` must be positioned at the start of the file.
  */
 void snapshot_sha256_trailer_skip(struct snapshot_source *source);
 
 /*
  * Like snapshot_sha256_trailer_skip(), but also verifies the SHA-256 if present and rewinds source.
- * Returns MS_ECORRUPT on a checksum mismatch. Other errors are those of snapshot_source_read().
+ * Returns MS_ECORRUPT on a checksum mismatch. Errors from snapshot_source_read() are passed on.
  */
 int snapshot_sha256_trailer_check(struct snapshot_source *source, const char *name,
                                   struct ms_err *err);

@@ -224,8 +224,8 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * Batches dropped from the index do not matter, because each was replaced by a later batch with
-     * an equal or lower first index.
+     * Batches dropped from the segment index can be ignored. Each was replaced by a later batch
+     * that starts at the same or a lower log index.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

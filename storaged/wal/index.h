@@ -31,10 +31,10 @@ struct wal_conf_location {
 };
 
 /*
- * In-memory index of the batches in one segment. `locations` is strictly ascending in both `lowest`
- * and `block`, because a batch is dropped from the index when later batches replace all its
- * entries. An entry stored in this segment is therefore in the last location with lowest <= the
- * entry's index.
+ * In-memory index of the batches in one segment. A batch is dropped from the index when later
+ * batches replace all its entries, so `locations` is strictly ascending in both `lowest` and
+ * `block`. To find an entry of this segment, use the last location whose `lowest` is not greater
+ * than the entry's index.
  */
 struct wal_index {
     struct wal_batch_location *locations;

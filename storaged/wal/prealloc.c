@@ -29,8 +29,8 @@ struct wal_prealloc {
     int event_fd;
 
     /*
-     * The fields from here to `stop` are protected by `lock`. ready[0 .. ready_count) has
-     * consecutive sequence numbers that end at next_sequence - 1.
+     * The fields from here to `stop` are protected by `lock`. The first ready_count elements of
+     * `ready` have consecutive sequence numbers that end at next_sequence - 1.
      */
     struct wal_header ready[WAL_PREALLOC_READY_MAX];
     size_t ready_count;
@@ -43,7 +43,8 @@ struct wal_prealloc {
     bool stop;
 
     /* The remaining fields are private to the preallocation thread. */
-    uint64_t oldest; /* Segments below this sequence number have been retired. */
+    /* Segments below this sequence number have been retired (renamed for recycling or deleted). */
+    uint64_t oldest;
     char retired[WAL_PREALLOC_RETIRED_MAX][WAL_NAME_BYTES];
     size_t retired_count;
 };
@@ -114,9 +115,9 @@ struct prealloc_task {
 };
 
 /*
- * Checks that the disk space reserve will still be free after a needed segment is created. Deletes
- * retired files to free space, but keeps one for recycling if a segment is needed. Returns
- * MS_ENOSPC if free space is insufficient.
+ * Checks that the disk space reserve is free, and will still be free after creating a segment if
+ * the task needs one. Deletes retired files to free space, but keeps one file for recycling if a
+ * segment is needed. Returns MS_ENOSPC if free space is insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)
@@ -131,7 +132,10 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
         min_free += prealloc->disk.segment_bytes;
     }
     if (task->was_low) {
-        /* Hysteresis: avoid becoming low on space again immediately. */
+        /*
+         * Hysteresis: require one extra segment of free space, so that the low-space condition does
+         * not return immediately.
+         */
         min_free += prealloc->disk.segment_bytes;
     }
     while (disk_dir_free_bytes(prealloc->disk.dir_fd) < min_free) {

@@ -22,7 +22,7 @@ struct wal_prealloc;
  * up.
  */
 #define WAL_PREALLOC_READY 2
-/* Maximum number of unused segments that are kept when found at startup. */
+/* Maximum number of unused segments from a previous run that are kept at startup. */
 #define WAL_PREALLOC_READY_MAX 8
 /* Maximum number of retired files kept for recycling. Additional files are deleted. */
 #define WAL_PREALLOC_RETIRED_MAX 16
@@ -90,7 +90,7 @@ void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
  */
 int wal_prealloc_event_fd(const struct wal_prealloc *prealloc);
 
-/* Resets the descriptor of wal_prealloc_event_fd(). */
+/* Clears the event on the descriptor returned by wal_prealloc_event_fd(). */
 void wal_prealloc_clear(struct wal_prealloc *prealloc);
 
 /* Returns the disk space level. See log_store_space(). */

@@ -5,9 +5,9 @@
  * With `backup FILE`, the node writes FILE itself. The path must be absolute, because the node and
  * the client have different working directories.
  *
- * metastorectl sends `backup --descriptor` instead. It receives a file descriptor for the backup
- * with the first byte of the response (SCM_RIGHTS), and writes the file with its own user's
- * permissions.
+ * metastorectl sends `backup --descriptor` instead. The node attaches a file descriptor for the
+ * backup to the first byte of the response (SCM_RIGHTS). metastorectl then writes the file with the
+ * permissions of the user who runs it.
  *
  * With --local, the node does not contact the leader.
  */

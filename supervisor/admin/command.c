@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-/* Discards the line that was returned last. */
+/* Discards the most recently returned line from the input buffer. */
 static void compact(struct admin_input *input)
 {
     if (input->consumed > 0) {
@@ -89,7 +89,7 @@ int admin_command_parse(char *line, size_t len_bytes, struct admin_command *out,
         command.words[command.word_count++] = word;
     }
     if (command.word_count == 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "no command; try help");
+        return ms_err_set(err, MS_EINVAL, 0, "no command given; try \"help\"");
     }
     *out = command;
     return MS_OK;

@@ -17,7 +17,8 @@
 struct admin_input {
     char bytes[ADMIN_LINE_BYTES_MAX + 1];
     size_t used;
-    size_t consumed; /* Length of the line returned last. The next call discards these bytes. */
+    /* Length of the most recently returned line. The next call discards these bytes. */
+    size_t consumed;
 };
 
 /*
@@ -46,7 +47,7 @@ int admin_input_line(struct admin_input *input, char **line, size_t *len_bytes);
 int admin_input_rest(struct admin_input *input, char **line, size_t *len_bytes);
 
 struct admin_command {
-    bool json; /* True if --json was given. It is not included in words. */
+    bool json; /* True if --json was given. That option is not included in `words`. */
     size_t word_count;
     const char *words[ADMIN_WORDS_MAX]; /* Pointers into the parsed line. */
 };

@@ -20,8 +20,9 @@ enum admin_request_kind {
 
 struct admin_request {
     enum admin_request_kind kind;
-    bool json;                               /* True if the response should be JSON. */
-    struct ms_control_member_request member; /* The sender sets the request id and the deadline. */
+    bool json; /* True if the response should be JSON. */
+    /* The code that sends this request to raftd fills in the request id and the deadline. */
+    struct ms_control_member_request member;
     /* The following fields apply to backups. */
     bool local; /* If true, back up this node's data without contacting the leader. */
     /* Absolute path, or "" to send the client a descriptor. */

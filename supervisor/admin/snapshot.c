@@ -72,7 +72,8 @@ void admin_snapshot_begin(struct client *client)
     struct ms_err err = {0};
 
     /*
-     * Fail early if the file exists. The final link checks again, so no file is ever overwritten.
+     * Fail early if the file exists. Linking the finished file to its name also fails in that case,
+     * so no file is ever overwritten.
      */
     if (client->request.backup_file[0] != '\0' &&
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
@@ -161,7 +162,7 @@ void admin_on_storaged_lost(struct admin *admin)
 
 /* ---- passing a descriptor to the client ----------------------------------------------------- */
 
-/* Sends the first byte of response with fd attached. The caller sends the rest normally. */
+/* Sends the first byte of the response with fd attached. The caller sends the rest normally. */
 static bool send_first_byte(struct client *client, const char *response, int fd)
 {
     union {

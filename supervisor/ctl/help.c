@@ -53,7 +53,10 @@ struct paragraph {
     int column; /* columns already printed on the current line */
 };
 
-/* Moves to the position of the next word, starting a new line if len columns do not fit. */
+/*
+ * Moves to the position of the next word. Starts a new line if a word of `len` columns does not
+ * fit.
+ */
 static void start_word(struct paragraph *paragraph, size_t len)
 {
     if (paragraph->column > paragraph->indent && paragraph->column + 1 + (int)len > LINE_WIDTH) {
@@ -77,7 +80,10 @@ static void print_words(struct paragraph *paragraph, const char *text)
     }
 }
 
-/* Prints value between before and after, without a line break. Omits a NULL or empty value. */
+/*
+ * Prints `value` between the strings `before` and `after`, without a line break. Prints nothing if
+ * the value is NULL or empty.
+ */
 static void print_remark(struct paragraph *paragraph, const char *before, const char *value,
                          const char *after)
 {

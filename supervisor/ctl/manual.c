@@ -10,7 +10,8 @@
 #include "supervisor/ctl/cli/exits.h"
 
 /*
- * Prints the first line of text, escaped for troff, between the unescaped markup before and after.
+ * Prints the first line of `text`, escaped for troff. The markup strings `before` and `after` are
+ * printed around it without escaping.
  */
 static void print(const char *before, const char *text, const char *after)
 {

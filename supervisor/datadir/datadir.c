@@ -51,7 +51,8 @@ struct identity {
 };
 
 /*
- * EACCES is ignored. An unreadable directory was not created by this program, so it needs no sync.
+ * Syncs a directory. EACCES is ignored, because an unreadable directory was not created by this
+ * program and so needs no sync.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {
@@ -167,7 +168,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
             goto out;
         }
     }
-    /* The pid is used only in error messages. The lock itself is the flock(). */
+    /* The pid in the file is used only in error messages. The actual locking is done by flock(). */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
     if (ftruncate(fd, 0) != 0 || !ms_file_write_at(fd, text, (size_t)len, 0)) {
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);

@@ -2,8 +2,8 @@
  * The node's data directory, DIR/N: creates it, locks it, and checks that it belongs to this node.
  *
  * DIR/N/lock is locked with flock() as long as any process of the node is running. Workers inherit
- * the descriptor, so a node started right after its supervisor was killed cannot overlap with an
- * old worker that is still writing. The file contains the supervisor's pid as text.
+ * the descriptor, so if the supervisor is killed, a new node cannot start while an old worker is
+ * still writing. The file contains the supervisor's pid as text.
  *
  * DIR/N/identity is a text file that identifies the owner of the data:
  *
@@ -50,7 +50,11 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
 
 /* The identity of a data directory, as returned by datadir_inspect(). */
 struct datadir_info {
-    int lock_fd; /* Owned, or -1 if there is no lock file. No node can start while it is open. */
+    /*
+     * Lock file descriptor, owned by this struct, or -1 if there is no lock file. No node can start
+     * while the descriptor is open.
+     */
+    int lock_fd;
     uint64_t id;
     uint64_t data_id;
     uint32_t storage;  /* An enum ms_storage_kind. */

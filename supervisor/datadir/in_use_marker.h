@@ -19,7 +19,10 @@
 #include "common/tsan_annotations.h"
 #include "supervisor/datadir/datadir.h"
 
-/* The event loop thread owns all fields, except status and err while a write is running. */
+/*
+ * The event loop thread owns all fields. While a write is running, however, the `status` and `err`
+ * fields belong to the pool thread.
+ */
 struct in_use_marker {
     uv_work_t work; /* Must be first, because callbacks cast its address to the enclosing struct. */
     uv_loop_t *loop;         /* Borrowed. */
@@ -47,8 +50,9 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Waits for a background write to finish. Call this at shutdown, after the event loop has stopped.
- * If due is true and the marker is still missing, writes it synchronously and logs any failure.
+ * Waits for a background write to finish. Call this function at shutdown, after the event loop has
+ * stopped. If `due` is true and the marker has not been written yet, writes the marker
+ * synchronously and logs any failure.
  */
 void in_use_marker_finish(struct in_use_marker *marker, bool due);
 

@@ -1,5 +1,5 @@
 /*
- * Baseline for the read benchmarks: a bare libh2o server with no store. It responds to every path
+ * Baseline for the read benchmarks: a plain libh2o server with no store. It responds to every path
  * with a constant body and the same headers as a GET of a key.
  *
  * Usage: bare_h2o PORT. The server listens on 127.0.0.1 and runs until it is killed.
@@ -90,7 +90,7 @@ int main(int argc, char *argv[])
         return 2;
     }
     h2o_config_init(&bare.config);
-    /* apid does the same, to avoid a printf per response. */
+    /* Use an empty server name, as apid does, to avoid a printf per response. */
     bare.config.server_name = h2o_iovec_init(H2O_STRLIT(""));
     host = h2o_config_register_host(&bare.config, h2o_iovec_init(H2O_STRLIT("default")), 65535);
     h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;

@@ -39,7 +39,7 @@ struct grpc_call {
 static struct pollfd grpc_sockets[GRPC_CONNECTIONS];
 static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS];
 
-/* Exits with an error message if holds is false. */
+/* Exits with an error message if the condition `holds` is false. */
 static inline void grpc_require(bool holds, const char *what)
 {
     if (!holds) {

@@ -4,7 +4,7 @@
  *   load PORT COUNT CONNECTIONS
  *
  * Keys are written in a scattered order, with random values. Each connection has one request in
- * flight. Prints one line of JSON. Any response other than 204 exits with status 1.
+ * flight. Prints one line of JSON. Exits with status 1 if any response has a status other than 204.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -35,8 +35,8 @@ static struct connection pool[CONNECTIONS_MAX];
 static char value[VALUE_BYTES + 1];
 
 /*
- * Multiplier that scatters the key order. It is prime, so each key occurs exactly once unless COUNT
- * is a multiple of it.
+ * Multiplier that scatters the key order. The multiplier is prime, so each key occurs exactly once
+ * unless COUNT is a multiple of SCATTER.
  */
 #define SCATTER UINT64_C(7368787)
 

@@ -4,8 +4,8 @@
  *   paced PORT KEYS RATE SECONDS CONNECTIONS
  *
  * Latency is measured from each request's scheduled time, even if earlier requests delayed it. This
- * avoids coordinated omission when the node stalls. Prints one line of JSON. Any response other
- * than 200 exits with status 1.
+ * avoids coordinated omission when the node stalls. Prints one line of JSON. Exits with status 1 if
+ * any response has a status other than 200.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -22,8 +22,8 @@ struct world_node *command_node_at(struct world *world, const struct script_step
 bool command_number_of(struct world *world, const struct script_step *step, const char *key,
                        uint64_t *number);
 /*
- * Handles a status from the core. A dropped proposal becomes the command's output, and any other
- * error aborts the script.
+ * Handles a status returned by the Raft core. If a proposal was dropped, that error becomes the
+ * command's output. Any other error aborts the script.
  */
 void command_check(struct world *world, int rc);
 

@@ -38,7 +38,8 @@ bool kind_parse_number(const char *text, uint64_t *number, char *error)
 
 static bool parse_change(const char *word, struct raft_change *change, char *error)
 {
-    static const char letters[] = "vrul"; /* In the order of enum raft_change_type. */
+    /* One letter per change type, in the order of enum raft_change_type. */
+    static const char letters[] = "vrul";
     const char *letter;
 
     if (strlen(word) < 2) {

@@ -125,7 +125,7 @@ static void run_script(struct run *run, const char *path)
     }
     kind = detect_kind(&script);
     state = kind->create(run->seed);
-    /* Stop at the first failure, because later steps depend on it. */
+    /* Stop at the first failed step, because each step depends on the earlier steps. */
     for (size_t i = 0; i < script.count && passed; i++) {
         passed = run_step(&script, kind, state, &script.steps[i]);
     }

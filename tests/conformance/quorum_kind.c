@@ -70,8 +70,8 @@ static int add_value(struct query *query, const char *text, bool vote, char *err
 }
 
 /*
- * Parses a step's arguments. The incoming half is always read before the outgoing half, whatever
- * their order in the script.
+ * Parses a step's arguments. The incoming voters of a joint configuration are always read before
+ * the outgoing voters, whatever their order in the script.
  */
 static int read_query(const struct script_step *step, struct query *query, char *error)
 {
@@ -139,8 +139,8 @@ static enum quorum_vote voted(const void *ctx, node_id id)
 }
 
 /*
- * Returns the number of voters whose index is lower than that of `id`, which is the length of its
- * bar in the table.
+ * Returns the number of voters whose index is lower than the index of voter `id`. This number is
+ * the length of the voter's bar in the printed table.
  */
 static size_t bar_of(const struct query *query, node_id id)
 {
@@ -157,7 +157,7 @@ static void print_table(const struct query *query, struct buffer *out)
     struct raft_ids all;
     int n;
 
-    /* Cannot overflow, because question->order holds the same ids. */
+    /* The union cannot overflow, because query->order already holds the same ids. */
     (void)core_ids_union(&query->incoming, &query->outgoing, &all);
     n = (int)all.count;
     if (n == 0) {

@@ -14,7 +14,7 @@
 
 #define FILE_BYTES_MAX (64u << 20)
 
-/* An allocation owned by a script. All of them are linked into one list. */
+/* An allocation owned by a script. All allocations of a script are linked into one list. */
 struct memory {
     struct memory *next;
     char bytes[];

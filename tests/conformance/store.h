@@ -47,8 +47,8 @@ raft_index store_last_index(const struct store *store);
  */
 int store_append(struct store *store, const struct raft_entry *entries, size_t count);
 /*
- * Replaces the log with a snapshot. Returns MS_EEXIST unless it is newer than the previous
- * snapshot.
+ * Replaces the log with a snapshot. Returns MS_EEXIST unless the snapshot is newer than the
+ * previous snapshot.
  */
 int store_apply_snapshot(struct store *store, const struct raft_snapshot *snapshot);
 /*

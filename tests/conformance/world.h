@@ -77,9 +77,9 @@ struct buffer *world_indent(struct world *world, struct buffer *inner);
 void world_outdent(struct world *world, struct buffer *outer);
 
 /*
- * Adds a node with the next id. The node's id, applied index, storage, allocator, random source and
- * logger override those in `options`. The node starts from a snapshot at `index` with configuration
- * `conf`, or empty if index is 0.
+ * Adds a node with the next id. This function sets the node's id, applied index, storage,
+ * allocator, random source and logger, and ignores those fields in `options`. The node starts from
+ * a snapshot at `index` with configuration `conf`, or starts empty if the index is 0.
  */
 void world_add_node(struct world *world, const struct raft_options *options,
                     const struct raft_conf_state *conf, raft_index index);
@@ -110,7 +110,7 @@ size_t world_deliver(struct world *world, const struct world_recipient *recipien
                      int type);
 /* Processes the work and messages of these nodes until they are all idle. */
 void world_stabilize(struct world *world, struct world_node **nodes, size_t count);
-/* Puts a message in flight, moving it out of *message. */
+/* Moves *message to the queue of in-flight messages. */
 void world_send(struct world *world, struct raft_message *message);
 /* Prints a message followed by a newline. */
 void world_print_message(struct world *world, const struct raft_message *message);

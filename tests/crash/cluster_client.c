@@ -14,7 +14,11 @@
 enum {
     RETRY_PAUSE_NS = 5 * 1000 * 1000, /* Pause after a request that could not be sent. */
     SWITCH_NODE_PERCENT = 1,
-    VALUE_SHIFT = 40 /* A value is the client's number above a counter, which makes it unique. */
+    /*
+     * A written value has the client's number in the bits from VALUE_SHIFT up and a counter in the
+     * lower bits, so every value is unique.
+     */
+    VALUE_SHIFT = 40
 };
 
 /* Per-thread state other than the history. */
@@ -23,7 +27,7 @@ struct session {
     struct connection connection;
     size_t position;
     uint64_t generation;
-    /* Last revision seen for each key of this generation, or 0. */
+    /* Last revision seen for each key in the current set of keys, or 0. */
     uint64_t revisions[CLUSTER_CLIENT_KEYS];
     uint64_t writes;
 };

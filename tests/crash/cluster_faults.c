@@ -20,7 +20,7 @@
 enum {
     INJECT_MIN_MS = 100,
     INJECT_MAX_MS = 900,
-    DURATION_MIN_MS = 200, /* Duration of a fault that the test ends. */
+    DURATION_MIN_MS = 200, /* Duration of a fault that lasts until the test ends it. */
     DURATION_MAX_MS = 3000,
     MEMBERS_MIN_MS = 2500, /* Interval between membership changes. */
     MEMBERS_MAX_MS = 5000,
@@ -151,7 +151,10 @@ static enum fault_kind pick_kind(struct faults *faults)
     return FAULT_NONE;
 }
 
-/* Drops or restores all peer traffic to a node (inward) or from it. */
+/*
+ * Drops or restores all peer traffic in one direction: to the node if `inward` is true, and
+ * otherwise from the node.
+ */
 static void cut_direction(struct cluster *cluster, size_t position, bool inward, bool cut)
 {
     for (size_t other = 0; other < cluster->node_count; other++) {
@@ -358,9 +361,9 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * In about half of the calls, tries the change once on a healthy member without healing any faults.
- * Returns true on success. The change may be rejected to protect the quorum, or have an unknown
- * outcome.
+ * In about half of the calls, attempts the membership change once on a healthy member, while faults
+ * are still active. Returns true on success. The change may be rejected to protect the quorum, or
+ * its outcome may be unknown.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {

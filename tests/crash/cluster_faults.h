@@ -3,7 +3,7 @@
  *
  * Faults occur at random times. A fault that disables a node lasts for a while. A majority of
  * members is always left working, so requests can still succeed. Killing a worker does not disable
- * its node and can happen in addition.
+ * its node, so workers may be killed in addition to the other faults.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
@@ -21,7 +21,7 @@ enum fault_kind {
     FAULT_KILL_RAFTD, /* The supervisor recovers from these three faults. */
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
-    FAULT_KILL_NODE, /* The remaining faults last until the test ends them. */
+    FAULT_KILL_NODE, /* Each of the following faults lasts until the test heals it. */
     FAULT_CUT_POWER,
     FAULT_STOP_NODE,
     FAULT_STOP_RAFTD,

@@ -11,12 +11,15 @@
 #include "tests/support/cluster.h"
 
 /*
- * Adds the node at position. Tries each serving node in turn until one reports that the member was
- * added or already exists. Fails the test on timeout.
+ * Adds the node at the given position as a member. Tries each serving node in turn until a node
+ * reports that the member was added or already exists. Fails the test on timeout.
  */
 void cluster_members_add(const struct cluster_clients *clients, size_t position);
 
-/* Removes the node at position, retrying in the same way as cluster_members_add(). */
+/*
+ * Removes the node at the given position from the cluster, retrying in the same way as
+ * cluster_members_add().
+ */
 void cluster_members_remove(const struct cluster_clients *clients, size_t position);
 
 /*

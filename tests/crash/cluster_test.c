@@ -37,7 +37,8 @@ enum {
     AGREE_DEADLINE_MS = 60000,
     PAUSE_NS = 50 * 1000 * 1000,
     PAGE_KEYS = 500,
-    FINAL_READER_CLIENT = 1000 /* Client number of the final reads in failure reports. */
+    /* Client number that identifies the test's final reads in failure reports. */
+    FINAL_READER_CLIENT = 1000
 };
 
 /* Index of the read mode in arguments[]. The mode comes from --read-mode or from the seed. */

@@ -1,10 +1,10 @@
 /*
  * Kills a node's workers at random under load, and checks that no acknowledged write is lost.
  *
- * Writers continuously create keys, overwrite them with increasing values and compare-and-set them,
- * while readers read. In the first half of the run, only raftd and storaged are killed, and no
- * request may fail. In the second half, apid is killed too, and only its open connections may
- * break.
+ * Writers continuously create keys and overwrite them with increasing values, using both plain
+ * writes and compare-and-set. Readers run at the same time. In the first half of the run, only
+ * raftd and storaged are killed, and no request may fail. In the second half, apid is killed too,
+ * and only its open connections may break.
  *
  * Occasionally a worker is stopped instead, until the supervisor replaces it. With the memory
  * engine, reads must continue while storaged is stopped.
@@ -38,16 +38,25 @@ enum {
     READERS = 2,
     KILL_MIN_MS = 100,
     KILL_MAX_MS = 400,
-    ROCKSDB_SLOWDOWN = 3, /* Scales intervals and limits, because opening RocksDB takes a while. */
-    STOP_PERCENT = 4,     /* Share of faults that use SIGSTOP instead of SIGKILL. */
-    STEADY_KEYS = 16,     /* Keys that are written once and read continuously. */
+    /*
+     * Factor by which intervals and limits are multiplied for RocksDB, which takes a while to open.
+     */
+    ROCKSDB_SLOWDOWN = 3,
+    STOP_PERCENT = 4, /* Share of faults that use SIGSTOP instead of SIGKILL. */
+    STEADY_KEYS = 16, /* Keys that are written once and read continuously. */
     MEDIAN_MAX_MS = 100
 };
 
-/* Shorter than the default, so that a short run sees several stopped workers replaced. */
+/*
+ * This deadline is shorter than the default, so that even a short run replaces several stopped
+ * workers.
+ */
 #define LIVENESS_DEADLINE_MS "600"
 
-/* Responses to wait for. The first few may belong to requests sent before the wait began. */
+/*
+ * Number of responses to wait for before stopping a worker. The first few may belong to requests
+ * sent before the wait began.
+ */
 #define RESPONSES_BEFORE_STOP 8
 
 enum phase {
@@ -119,7 +128,7 @@ static void write_once(struct writer *writer, struct connection *connection)
         position = (size_t)check_random_between(&writer->random, 0, ledger->count - 1);
         key = &ledger->keys[position];
         if (key->unknown != 0) {
-            key = NULL; /* A key with an unknown outcome is never written again. */
+            key = NULL; /* After a write with an unknown outcome, the key is never written again. */
         }
     }
     if (key == NULL) {
@@ -269,8 +278,8 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 
 /*
  * Waits until both writes and reads succeed. Reads are independent of storaged only on a fully
- * started node. A new apid needs storaged to locate the data, and a new raftd needs it to become
- * the leader.
+ * started node. A new apid needs storaged to locate the data, and a new raftd needs storaged in
+ * order to become the leader.
  */
 static void wait_until_all_serve(void)
 {

@@ -66,7 +66,10 @@ static struct event_history_revision *revision_of(struct event_history *event_hi
     return &event_history->revisions[number];
 }
 
-/* Adds the watcher's events to the reference history, for revisions that are not in it yet. */
+/*
+ * Adds the watcher's events to the reference history, for the revisions that the history does not
+ * contain yet.
+ */
 static void record_reference_events(struct event_history *event_history,
                                     const struct watcher *watcher)
 {
@@ -106,8 +109,8 @@ void event_history_add(struct event_history *event_history, const struct watcher
 }
 
 /*
- * Prints that the watch's event at position should have been a change of key at revision. Returns
- * MISMATCH.
+ * Prints that the watch's event at `position` should have been a change to `key` at `revision`.
+ * Returns MISMATCH.
  */
 static enum result report_mismatch(const struct event_history_watch *watch, size_t position,
                                    const char *key, uint64_t revision)

@@ -3,7 +3,7 @@
  * compacted its history.
  *
  * Watches of all keys must see every revision, and their events form the reference history. Every
- * watch must have seen exactly its share of that history.
+ * watch must have seen exactly the part of that history that matches its keys and revisions.
  */
 #ifndef METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H

@@ -43,7 +43,7 @@ void history_fini(struct history *history);
 int history_send(struct history *history, struct connection *connection, const char *path,
                  const struct history_request *request, struct reply *reply);
 
-/* Appends all operations of other to history. */
+/* Appends all operations of `other` to `history`. */
 void history_append(struct history *history, const struct history *other);
 
 /*

@@ -50,7 +50,7 @@ void ledger_fini(struct ledger *ledger);
  */
 struct ledger_key *ledger_add(struct ledger *ledger);
 
-/* Formats the path of the key at position in the ledger. */
+/* Formats the path of the key at the given position in the ledger. */
 void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t dst_bytes);
 
 /*

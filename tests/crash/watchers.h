@@ -62,16 +62,20 @@ struct watchers {
     size_t compacted;
 };
 
-/* Returns true if event is within the watcher's keys and not before its start revision. */
+/*
+ * Returns true if the event's key is in the watcher's range and its revision is not before the
+ * watcher's start revision.
+ */
 bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event);
 
 /* Starts the watcher thread and the extra writer thread. */
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 
 /*
- * Stops the watchers and compares their events with the store's history. The final write goes to
- * the member at position. Call it after all faults are healed and all other writers have stopped.
- * Prints mismatches to standard output, and returns true if there are none.
+ * Stops the watchers and compares their events with the store's history. A final marker key is
+ * written through the member at the given position. Call this function after all faults are healed
+ * and all other writers have stopped. Prints mismatches to standard output, and returns true if
+ * there are none.
  */
 bool watchers_verify(struct watchers *watchers, size_t position);
 

@@ -17,16 +17,17 @@ enum child_exit {
 };
 
 /*
- * Runs the workload in a child that records its file operations in journal, whose root must be
- * place->data. image must correspond to the start of the journal. The child uses it to reread files
- * after a failed fsync.
+ * Runs the workload in a child process that records its file operations in `journal`. The journal's
+ * root must be place->data. `image` must model the disk as of the start of the journal, because the
+ * child uses the image to reread files after a failed fsync.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
                           struct journal *journal, struct image *image);
 
 /*
- * Runs the workload's check in a child. The recovered step must be between acked and tried. Returns
- * false on failure, with the reason in journal->result.text.
+ * Runs the workload's check in a child. The recovered step must be between the last acknowledged
+ * step (`acked`) and the last started step (`tried`). Returns false on failure, with the reason in
+ * journal->result.text.
  */
 bool child_check(const struct workload *workload, const struct place *place,
                  struct journal *journal, uint64_t acked, uint64_t tried);

@@ -41,8 +41,8 @@ int fake_raftd_begin(struct fake_raftd *raftd, const struct ms_config *config,
 void fake_raftd_end(struct fake_raftd *raftd);
 
 /*
- * Appends an entry, with a hard state that has the given commit index, and waits until it is
- * durable.
+ * Appends an entry, together with a hard state that has the given commit index, and waits until
+ * both are durable.
  */
 int fake_raftd_append(struct fake_raftd *raftd, const struct apply_entry *entry, raft_index commit,
                       struct ms_err *err);
@@ -54,7 +54,10 @@ int fake_raftd_apply(struct fake_raftd *raftd, const struct apply_entry *entry, 
 int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
                              struct ms_err *err);
 
-/* Restarts the log after a received snapshot, and waits until that is durable. */
+/*
+ * Resets the log so that it starts after a received snapshot, and waits until that change is
+ * durable.
+ */
 int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,
                                struct ms_err *err);
 

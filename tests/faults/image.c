@@ -18,8 +18,8 @@
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
- * One in PAGES_PER_TORN pages is kept or lost sector by sector. One in SECTORS_PER_TORN sectors is
- * partially written.
+ * For one in PAGES_PER_TORN pages, each sector is kept or lost independently. One in
+ * SECTORS_PER_TORN sectors is partially written.
  */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
@@ -55,7 +55,8 @@ struct file {
 struct image {
     struct journal *journal;
     struct file *files; /* Indexed by file number, with JOURNAL_FILES_MAX elements. */
-    size_t position;    /* Number of operations replayed. The last one is still in progress. */
+    /* Number of operations replayed. The last replayed operation counts as still in progress. */
+    size_t position;
     uint64_t tried;
     uint64_t acked;
 };
@@ -206,7 +207,7 @@ static void make_durable(struct image *image, struct file *file)
     file->pending_count = 0;
 }
 
-/* Applies the effects of the operation in progress that depend on its completion. */
+/* Completes the operation in progress by applying the effects that occur only when it finishes. */
 static void complete_op(struct image *image, const struct op *op)
 {
     struct file *file = &image->files[op->file];
@@ -327,7 +328,10 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
     return seen;
 }
 
-/* Applies a pending write to the sectors that it reached, occasionally tearing a sector. */
+/*
+ * Applies a pending write to those sectors in which it reached the disk. Occasionally writes only
+ * part of a sector.
+ */
 static void apply_write_randomly(struct content *content, const struct pending *pending,
                                  size_t number, const size_t *seen, const uint8_t *data,
                                  uint64_t *random)

@@ -54,14 +54,14 @@ uint64_t image_tried(const struct image *image);
 uint64_t image_acked(const struct image *image);
 
 /*
- * Creates the directory path with the content left by a power cut during the last replayed
- * operation. path must not exist. *random drives all random choices.
+ * Creates a directory at `path` with the content that a power cut during the last replayed
+ * operation would leave. The path must not exist yet. *random drives all random choices.
  */
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);
 
 /*
- * Replays the rest of the journal, which must end with an OP_REREAD of file. Then rewrites the file
- * at path without the writes that a failed fsync lost.
+ * Replays the rest of the journal, which must end with an OP_REREAD for `file`. Then rewrites the
+ * file at `path`, omitting the writes that were lost when an fsync failed.
  */
 void image_reread(struct image *image, uint32_t file, const char *path);
 

@@ -24,18 +24,21 @@
 #define JOURNAL_TEXT_BYTES 400
 
 enum op_kind {
-    OP_CREATE,      /* Creates an empty file called name in dir. */
-    OP_MKDIR,       /* Creates an empty directory called name in dir. */
-    OP_WRITE,       /* Writes len_bytes to file at offset, synchronously if durable is set. */
-    OP_RESIZE,      /* Sets the length of file to offset. */
-    OP_RESERVE,     /* Extends file to a length of at least offset. */
-    OP_SYNC,        /* Makes a file's content, or a directory's entries, durable. */
-    OP_SYNC_FAILED, /* Unsynced writes may be lost, and no later fsync persists them. */
-    OP_REREAD,      /* Drops the cached pages of file after a failed fsync. */
-    OP_RENAME,      /* Renames name in dir to other, replacing any existing entry. */
-    OP_REMOVE,      /* Removes name from dir. */
-    OP_TRY,         /* The workload starts step number offset. */
-    OP_ACK,         /* The workload acknowledges step number offset. */
+    OP_CREATE, /* Creates an empty file called `name` in directory `dir`. */
+    OP_MKDIR,  /* Creates an empty directory called `name` in directory `dir`. */
+    /* Writes len_bytes to `file` at `offset`. The write is synchronous if `durable` is set. */
+    OP_WRITE,
+    OP_RESIZE,  /* Sets the length of `file` to `offset` bytes. */
+    OP_RESERVE, /* Extends `file` to a length of at least `offset` bytes. */
+    OP_SYNC,    /* Makes a file's content, or a directory's entries, durable. */
+    /* A failed fsync. Unsynced writes may be lost, and no later fsync persists them. */
+    OP_SYNC_FAILED,
+    OP_REREAD, /* Drops the cached pages of `file` after a failed fsync. */
+    /* Renames the entry `name` in directory `dir` to `other`, replacing any existing entry. */
+    OP_RENAME,
+    OP_REMOVE, /* Removes the entry `name` from directory `dir`. */
+    OP_TRY,    /* The workload starts a step. The step number is in `offset`. */
+    OP_ACK,    /* The workload acknowledges a step. The step number is in `offset`. */
 };
 
 struct op {
@@ -93,7 +96,7 @@ struct run_result {
     char text[JOURNAL_TEXT_BYTES];
     int64_t leaked_allocations; /* Allocations that were not freed. */
     int leaked_descriptors;
-    bool in_rocksdb_close; /* The process is, or was killed while, inside rocks_close(). */
+    bool in_rocksdb_close; /* True if the process is inside rocks_close(), or was killed there. */
 };
 
 struct journal {
@@ -101,7 +104,11 @@ struct journal {
     size_t op_count;
     size_t data_bytes;
     size_t file_count;
-    uint64_t tried; /* tried and acked are the steps of the last OP_TRY and OP_ACK. */
+    /*
+     * `tried` is the step number of the last OP_TRY, and `acked` is the step number of the last
+     * OP_ACK.
+     */
+    uint64_t tried;
     uint64_t acked;
     struct fault fault;
     uint64_t calls[CALL_COUNT];
@@ -115,7 +122,7 @@ struct journal {
 /* Allocates a journal that is shared with children forked later. Exits the program on failure. */
 struct journal *journal_create(void);
 
-/* Empties the journal and registers the directory root as file 0. */
+/* Empties the journal and registers the directory `root` as file 0. */
 void journal_reset(struct journal *journal, const char *root);
 
 /* Looks up a file's number by device and inode. Returns false if the file is not registered. */

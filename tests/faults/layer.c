@@ -30,8 +30,15 @@
 struct open_file {
     bool watched;
     bool durable; /* Opened with O_DSYNC or O_SYNC. */
-    bool is_text; /* RocksDB's info log. Its writes never fail, because RocksDB asserts that. */
-    /* An LMDB file in memory. It gets no short or interrupted calls, which LMDB does not handle. */
+    /*
+     * True for RocksDB's info log. Writes to that file are never made to fail, because RocksDB
+     * asserts that they succeed.
+     */
+    bool is_text;
+    /*
+     * True for an LMDB file in memory. Calls on such a file are never shortened or interrupted,
+     * because LMDB does not handle those cases.
+     */
     bool is_mapped;
     uint32_t file;
 };
@@ -60,8 +67,8 @@ void layer_stop(void)
 /* ---- faults -------------------------------------------------------------------------------- */
 
 /*
- * Counts a call and returns true if it should fail or, if fault->error is 0, be short. The caller
- * holds the lock.
+ * Counts a call and returns true if the fault should be injected into it. The call then fails or,
+ * if fault->error is 0, transfers fewer bytes than requested. The caller must hold the lock.
  */
 static bool fault_fires(enum call call, const struct open_file *file)
 {
@@ -82,7 +89,10 @@ static bool fault_fires(enum call call, const struct open_file *file)
     return true;
 }
 
-/* Like fault_fires(), for calls that cannot be short. Sets errno. */
+/*
+ * Like fault_fires(), but for calls that have no short read or write. Sets errno if the call should
+ * fail.
+ */
 bool layer_should_fail(enum call call)
 {
     if (!fault_fires(call, NULL) || layer_journal->fault.error == 0) {
@@ -270,7 +280,10 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
         errno = EINVAL;
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
-            /* Exit now if due, because the operation is recorded only after the open. */
+            /*
+             * If a kill fault is due, exit before opening the file, because the operation is
+             * recorded only after the open.
+             */
             exit_if_kill_due();
         }
         fd = (int)syscall(SYS_openat, dir_fd, path, flags & ~O_DIRECT, mode);
@@ -623,7 +636,10 @@ int fdatasync(int fd)
     return do_sync(fd, SYS_fdatasync);
 }
 
-/* sync_file_range() makes nothing durable, but a call that waits consumes a writeback error. */
+/*
+ * sync_file_range() makes nothing durable. However, a call that waits for writeback reports a
+ * pending writeback error, so a later fsync does not see that error.
+ */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
     if (watched_fd(fd) == NULL) {

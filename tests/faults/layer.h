@@ -15,8 +15,9 @@
 #define LAYER_KILLED 99
 
 /*
- * Starts recording calls under journal->root and injecting journal->fault. image must correspond to
- * the start of the journal. It supplies a file's real content after a failed fsync.
+ * Starts recording calls under journal->root and injecting journal->fault. `image` must model the
+ * disk as of the start of the journal. The image supplies a file's real content after a failed
+ * fsync.
  */
 void layer_start(struct journal *journal, struct image *image);
 

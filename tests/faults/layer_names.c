@@ -1,7 +1,7 @@
 /*
  * Interposes on the calls that create directories, and that rename or remove directory entries.
  */
-#undef _FORTIFY_SOURCE /* See layer.c. */
+#undef _FORTIFY_SOURCE /* _FORTIFY_SOURCE would wrap the functions that this file defines. */
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,6 @@
 /*
- * State and helpers shared by the source files of the layer. layer_lock protects all of it.
+ * State and helpers shared by the source files of the fault injection layer. layer_lock protects
+ * all the state.
  *
  * The state is global because libc's functions take no context pointer.
  */
@@ -30,7 +31,10 @@ bool layer_should_fail(enum call call);
 /* Appends an operation to the journal. If a kill fault is due, exits the process first. */
 struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes);
 
-/* Stores the directory and names in a directory operation. other may be NULL. */
+/*
+ * Stores the directory and the names in the record of a directory operation. The `other` argument
+ * may be NULL.
+ */
 void layer_set_names(struct op *op, const struct layer_location *place, const char *other);
 
 #endif

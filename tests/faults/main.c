@@ -1,6 +1,5 @@
 /*
  * Crash-consistency tests for all code that writes to disk. See README.md.
- * faults: crash consistency of everything that writes to disk. See README.md.
  *
  *   faults [--effort N] [--seeds N] [--seed S] [--jobs N] [--only WORKLOAD]...
  *          [--part cuts|kills|failures]... [--call NAME] [--first]
@@ -234,7 +233,11 @@ static void begin_job(struct round *round, size_t number)
             exit(2);
         }
         (void)sweep(workload, &own, journal_create(), journal_create(), &job->tally);
-        (void)rmdir(scratch); /* Fails if the directory holds the files of a violation. */
+        /*
+         * rmdir() fails, as intended, if the directory holds files that were kept after a
+         * violation.
+         */
+        (void)rmdir(scratch);
         exit(0);
     }
     job->pid = child;

@@ -19,22 +19,23 @@
 #include "tests/seed.h"
 
 /*
- * Directories generated per operation: one loses all unsynced changes, one keeps all, and the rest
- * are random.
+ * Number of power cuts simulated per operation. One cut loses all unsynced changes, one keeps all
+ * of them, and the other cuts are random.
  */
 #define CUTS_PER_POINT 4
 
 /*
- * About once per CUTS_PER_RESUME cuts, the script resumes and is cut about CUTS_AFTER_RESUME more
- * times. CUTS_AFTER_KILL is the same count for the run after a kill.
+ * After about one in CUTS_PER_RESUME power cuts, the script is resumed, and about CUTS_AFTER_RESUME
+ * more power cuts are simulated in the resumed run. CUTS_AFTER_KILL is the corresponding number for
+ * a run that resumes after a kill.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
 #define CUTS_AFTER_KILL   6
 
 /*
- * Sets the odds of a cut that loses everything: one in CUTS_PER_EXTREME. A cut that keeps
- * everything is half as likely.
+ * One in CUTS_PER_EXTREME power cuts loses all unsynced changes. A power cut that keeps all changes
+ * is half as likely.
  */
 #define CUTS_PER_EXTREME 4
 
@@ -48,7 +49,10 @@ struct run {
     struct place live; /* Directories in which the script runs. */
     struct place cut;  /* Directories left by a simulated power cut. */
     const char *part;
-    bool half_way; /* Start failing runs from the files of a run killed halfway. */
+    /*
+     * If true, each run with a failing call starts from the files of a run that was killed halfway.
+     */
+    bool half_way;
 };
 
 /* ---- directories ----------------------------------------------------------------------------- */
@@ -153,8 +157,8 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of total cases fit the effort budget, if each needs the given number of
- * reopenings.
+ * Returns how many of the `total` cases fit into the effort budget, if each case reopens the files
+ * the given number of times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -304,8 +308,8 @@ static bool sweep_cuts(struct run *run)
 /* ---- kills ----------------------------------------------------------------------------------- */
 
 /*
- * Kills a process before operation nth, resumes the script in a new process, and checks power cuts
- * in that run.
+ * Kills a process before its nth operation, resumes the script in a new process, and checks power
+ * cuts in the resumed run.
  */
 static bool kill_at(struct run *run, uint64_t nth)
 {
@@ -321,8 +325,8 @@ static bool kill_at(struct run *run, uint64_t nth)
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
         /*
-         * Thread scheduling varies, so this run may have had fewer than nth operations. Otherwise
-         * it failed.
+         * The process was not killed. Thread scheduling varies, so the run may simply have finished
+         * before its nth operation. Any other outcome is a failure.
          */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
@@ -401,8 +405,9 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
 }
 
 /*
- * Returns true if a run's result is acceptable for the injected failure. The run may succeed, or
- * fail with a matching I/O, disk space or memory error that has a message.
+ * Returns true if a run's result is acceptable for the injected failure. The run may succeed, or it
+ * may fail with the I/O, disk space or memory error that matches the failure. An error must have a
+ * message.
  */
 static bool is_acceptable(const struct failure *failure, const struct run_result *result)
 {
@@ -456,8 +461,8 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * Prepares the directories for a failing run. They are empty, or left by a process killed halfway
- * so that calls during recovery fail too.
+ * Prepares the directories for a run with a failing call. The directories are either empty or left
+ * by a process that was killed halfway. The second case lets calls fail during recovery too.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -533,7 +538,10 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
     bool fired = true;
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
-        /* Past the fault-free run's call count, try every n until the fault no longer fires. */
+        /*
+         * Once n exceeds the number of calls in the fault-free run, try every n until the fault is
+         * no longer triggered.
+         */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
         }
@@ -608,8 +616,8 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     (void)snprintf(run.cut.data, sizeof(run.cut.data), "%s/cut", options->scratch);
     (void)snprintf(run.cut.memory, sizeof(run.cut.memory), "%s/cut-memory", options->scratch);
     *tally = (struct tally){0};
-    (void)(sweep_cuts(&run) && /* Always runs, because it also counts the operations. */
-           (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
+    /* sweep_cuts() always runs, because it also counts the operations. */
+    (void)(sweep_cuts(&run) && (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
            (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));
     remove_tree(run.live.data);
     remove_tree(run.live.memory);

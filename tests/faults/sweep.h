@@ -19,9 +19,13 @@ enum sweep_part {
 
 struct sweep_options {
     bool parts[SWEEP_PARTS]; /* Parts to run. */
-    enum call call;          /* Fail only calls of this kind, or all kinds if CALL_COUNT. */
+    enum call call;          /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
-    uint64_t effort; /* Budget per part, in reopenings of cost 1. 0 means unlimited. */
+    /*
+     * Effort budget per part, measured in how often a workload of cost 1 may reopen its files. 0
+     * means unlimited.
+     */
+    uint64_t effort;
     uint64_t shards; /* Number of processes that share the workload's kills and failures. */
     uint64_t shard;  /* This process's shard. Shard 0 also runs the power cuts. */
     bool stop_at_first_failure; /* Stop a workload at its first failure. */
@@ -37,7 +41,11 @@ struct tally {
     uint64_t kills;       /* Processes killed. */
     uint64_t failures;    /* Runs with a failing system call. */
     uint64_t allocations; /* Runs with a failing allocation. */
-    uint64_t expected;    /* Estimated failing runs of all shards, if none is skipped. */
+    /*
+     * Estimated number of runs with a failing call across all shards, assuming that no run is
+     * skipped.
+     */
+    uint64_t expected;
     uint64_t bad;
 };
 

@@ -24,7 +24,7 @@ struct workload {
     const char *name;
     bool no_direct_io;  /* Simulate a file system without O_DIRECT. */
     bool in_memory;     /* place.data is in memory, so power cuts are not tested. */
-    unsigned cost;      /* Relative cost of one reopening. */
+    unsigned cost;      /* Relative cost of reopening the workload's files once. */
     unsigned last_step; /* Number of the script's last step. */
 
     /*
@@ -34,8 +34,8 @@ struct workload {
     int (*run)(const struct place *place, struct ms_err *err);
 
     /*
-     * Opens the existing files and sets *step to the step that they correspond to. Returns false if
-     * they match no step, with the reason in why (WHY_BYTES).
+     * Opens the existing files and sets *step to the step that they correspond to. If they match no
+     * step, returns false and writes the reason to `why` (WHY_BYTES).
      */
     bool (*check)(const struct place *place, uint64_t acked, uint64_t *step, char *why);
 };
@@ -43,7 +43,7 @@ struct workload {
 extern const struct workload *const workloads[];
 extern const size_t workload_count;
 
-/* Formats a failure reason into why and returns false. For use in check functions. */
+/* Formats a failure reason into the buffer `why` and returns false. For use in check functions. */
 bool check_failed(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

@@ -59,7 +59,7 @@ static struct v3_span to_proto(const struct v3_codec *codec, const struct v3_typ
     return proto;
 }
 
-/* Converts a protobuf message that to_proto() produced to JSON. */
+/* Converts a protobuf message from to_proto() into JSON. */
 static struct v3_span to_json(const struct v3_type *type, struct v3_span proto)
 {
     void *message = malloc(type->struct_bytes);

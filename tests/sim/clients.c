@@ -205,7 +205,8 @@ static void choose_write(struct sim *sim, struct sim_client *client)
         command->expected = client->last_revision != 0 ? client->last_revision : 1;
     }
     if (command->kind == LIN_DELETE && command->condition == LIN_IF_ABSENT) {
-        command->condition = LIN_ALWAYS; /* Real clients do not send this combination. */
+        /* Real clients never send a delete that requires the key to be absent. */
+        command->condition = LIN_ALWAYS;
     }
     command->value = command->kind == LIN_PUT ? ++sim->clients->last_value : 0;
     client->operation = (struct lin_operation){.kind = (enum lin_kind)command->kind,
@@ -299,8 +300,8 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
     }
     if (state->id.seq == node->renew_seq) {
         /*
-         * A quorum confirmed leadership as of the request, so the lease runs from the time of the
-         * request.
+         * A quorum confirmed leadership as of the time of the request, so the leader lease is
+         * counted from that time.
          */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =

@@ -106,7 +106,11 @@ static void record_destroy(struct record *record)
 static void add_conf(struct disk *disk, raft_index index, const struct raft_conf_state *conf)
 {
     while (disk->conf_count > 0 && disk->confs[disk->conf_count - 1].index >= index) {
-        disk->conf_count--; /* Replace a change that is being applied again after a restart. */
+        /*
+         * This configuration change is being applied again after a restart, so replace its earlier
+         * record.
+         */
+        disk->conf_count--;
     }
     if (disk->conf_count == DISK_CONFS_MAX) {
         report_fail("simulator", "more than %d configurations", DISK_CONFS_MAX);

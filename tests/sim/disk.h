@@ -52,7 +52,9 @@ struct record {
     struct raft_hard_state hard;
     /* Private copy of a snapshot that replaces the log and the state machine, or NULL. */
     struct raft_snapshot *snapshot;
-    /* Index of the change that produced `conf`, or 0 if the record has no configuration. */
+    /*
+     * Index of the membership change that produced `conf`, or 0 if the record has no configuration.
+     */
     raft_index conf_index;
     struct raft_conf_state conf;
 };

@@ -83,7 +83,7 @@ static void campaign(struct sim *sim, struct sim_node *node)
         return;
     }
     REPORT(node->id, "is forced to campaign", "", "");
-    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* Failure is harmless. */
+    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* It is harmless if this call fails. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -151,7 +151,7 @@ void faults_inject(struct sim *sim)
         if (node->raft != NULL) {
             const node_id peer = sim_any_node(sim)->id;
 
-            /* Failure is harmless. */
+            /* It is harmless if this call fails. */
             (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer));
             node_refresh_status(sim, node);
             node_touch(sim, node);
@@ -166,7 +166,7 @@ void faults_inject(struct sim *sim)
 static void fail_pending_snapshots(struct sim *sim, struct sim_node *node)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {
-        /* Cannot fail, because allocation failures have stopped. */
+        /* This call cannot fail, because allocation failures are no longer injected. */
         (void)raft_report_snapshot(node->raft, id, true);
     }
     node_refresh_status(sim, node);

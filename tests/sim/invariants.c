@@ -13,8 +13,8 @@
 /* ---- known entries ---- */
 
 /*
- * An entry that some node has created. By log matching, its index and term also identify the whole
- * log before it.
+ * An entry that some node has created. By Raft's log matching property, the entry's index and term
+ * also identify all earlier entries.
  */
 struct known_entry {
     raft_index index; /* 0 marks a free slot. */
@@ -213,8 +213,8 @@ static bool majority_voted(struct sim *sim, const struct raft_ids *voters, node_
 }
 
 /*
- * Checks that a new leader has votes from a majority (of both halves, if joint) and that its term
- * is durable. Without a durable term, the same votes could elect it again.
+ * Checks that a new leader has votes from a majority (of both voter sets in a joint configuration)
+ * and that its term is durable. Without a durable term, the same votes could elect the node again.
  */
 static void check_election(struct sim *sim, const struct sim_node *node)
 {
@@ -233,8 +233,8 @@ static void check_election(struct sim *sim, const struct sim_node *node)
 }
 
 /*
- * Checks that no leader of an earlier term still holds a lease when this leader commits. A read
- * from that lease would miss the commit.
+ * Checks that no leader of an earlier term still holds a leader lease when this leader commits. A
+ * read served under that lease would miss the committed entry.
  */
 static void check_leases(struct sim *sim, const struct sim_node *node)
 {
@@ -249,7 +249,10 @@ static void check_leases(struct sim *sim, const struct sim_node *node)
     }
 }
 
-/* Checks that the leader's new commit index is durable on a majority (of both halves, if joint). */
+/*
+ * Checks that the entry at the leader's new commit index is durable on a majority (of both voter
+ * sets in a joint configuration).
+ */
 static void check_quorum(struct sim *sim, const struct sim_node *node)
 {
     struct raft_status status;
@@ -272,8 +275,9 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 }
 
 /*
- * Returns true if the node has a committed membership change that it has not applied. Entries that
- * the core is about to replace are skipped, by comparing their term with the committed term.
+ * Returns true if the node has a committed membership change that it has not applied. Ignores
+ * entries whose term differs from that of the committed entry at the same index, because the core
+ * is about to replace them.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {
@@ -456,8 +460,8 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     }
     if (message->term <= node->forgotten_term) {
         /*
-         * The previous machine's vote counts for this term, and no other candidate can still win
-         * it.
+         * For this term, only the vote of the previous machine with this node id counts, and no
+         * other candidate can still win the election.
          */
         return;
     }

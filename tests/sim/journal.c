@@ -93,7 +93,7 @@ static void attach_hard(struct journal *journal, struct record *record)
     }
 }
 
-/* Builds the next record of a write. Returns NULL if the write has been sent completely. */
+/* Builds the next record of a write. Returns NULL if all of the write's records have been sent. */
 static struct record *next_record(struct journal *journal, struct write *write, size_t max_entries)
 {
     const struct raft_slice *entries = &write->message.entries;

@@ -15,12 +15,15 @@
 
 struct write {
     STAILQ_ENTRY(write) next;
-    struct raft_message message; /* An owned MsgStorageAppend, unless conf_index is set. */
-    raft_index conf_index;       /* Index of the configuration to write, or 0. */
+    /* The MsgStorageAppend, which this struct owns. Unused if conf_index is set. */
+    struct raft_message message;
+    raft_index conf_index; /* Index of the configuration to write, or 0. */
     struct raft_conf_state conf;
     bool snapshot_sent;
     size_t sent; /* Number of entries already sent. */
-    /* Sequence number of the last record. The write is durable when that record is. */
+    /*
+     * Sequence number of the write's last record. The write is durable once that record is durable.
+     */
     uint64_t last_seq;
 };
 

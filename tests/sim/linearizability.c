@@ -197,11 +197,12 @@ static void report_violation(struct lin_report *report, const char *what,
 static void check_revisions(const struct lin_operation *const *sorted, size_t count,
                             struct lin_report *report)
 {
-    const struct lin_operation *latest = NULL; /* The latest-invoked write with a lower revision. */
+    /* Of the writes with a lower revision, the one that was invoked last. */
+    const struct lin_operation *latest = NULL;
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        /* The earliest-returning operation with this revision. */
+        /* Of the operations with this revision, the one that returned first. */
         const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
@@ -277,8 +278,9 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Returns true if the operation had no effect, so that shrinking may remove it. A write must stay,
- * because a read of its value would look invalid. Only its response may be dropped.
+ * Returns true if the operation had no effect, so that it may be removed when the counterexample is
+ * shrunk. A write must stay, because a read of its value would otherwise look invalid. Only the
+ * write's response may be dropped.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -324,7 +326,7 @@ static void shrink_end(struct shrink *shrink)
     size_t count;
 
     if (returns == NULL) {
-        return; /* Skip this step. The explanation is only longer. */
+        return; /* Skip this shrinking step, which only makes the explanation shorter. */
     }
     for (size_t i = 0; i < shrink->count; i++) {
         if (shrink->operations[i].outcome != LIN_UNKNOWN) {
@@ -385,7 +387,10 @@ static bool any_response(const struct shrink *shrink, size_t first, size_t count
     return false;
 }
 
-/* Drops responses that the violation does not depend on, in runs of decreasing length. */
+/*
+ * Drops the responses that the violation does not depend on. Tries long sequences of responses
+ * first, then shorter ones.
+ */
 static void shrink_responses(struct shrink *shrink)
 {
     for (size_t run = shrink->count / 2 + 1; run > 0; run /= 2) {
@@ -401,7 +406,10 @@ static void shrink_responses(struct shrink *shrink)
             }
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
-                /* Try both variants, because either search may hit its limit. */
+                /*
+                 * Try with and without the revisions of the writes, because either search may reach
+                 * its limit.
+                 */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);
                 first += run - (before - kept);
@@ -547,7 +555,10 @@ int linearizability_check(const struct lin_operation *operations, size_t count,
         memcpy(sorted, operations, count * sizeof(*sorted));
         qsort(sorted, count, sizeof(*sorted), by_key);
     }
-    /* Check the keys first, because their explanations are more useful. */
+    /*
+     * Run the per-key checks first, because they explain a violation better than the global
+     * revision check does.
+     */
     rc = check_keys(sorted, count, &bounds, report);
     if (rc == MS_OK && report->result != LIN_VIOLATED) {
         rc = check_all_revisions(sorted, count, report);

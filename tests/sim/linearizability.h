@@ -86,7 +86,8 @@ enum {
 
 struct lin_report {
     enum lin_result result;
-    uint64_t key;              /* The key that is violated or undecided. */
+    /* The key whose history is not linearizable or could not be decided. */
+    uint64_t key;
     size_t keys;               /* Number of keys checked. */
     uint64_t steps;            /* Operations tried, summed over all keys. */
     char text[LIN_TEXT_BYTES]; /* Multi-line explanation. Empty for LIN_OK. */

@@ -50,7 +50,10 @@ bool lin_items_next_revision(const struct lin_items *items, const struct lin_ite
     uint64_t own = item->operation.revision;
 
     if (items->mention_count == 0 || own != 0) {
-        /* There is only one candidate if revisions are unused or this write's revision is known. */
+        /*
+         * There is only one candidate revision if the history uses no revisions, or if this write's
+         * revision is known.
+         */
         *revision = own;
         return (*choice)++ == 0 && (own == 0 || own > state->revision);
     }
@@ -201,7 +204,7 @@ static void number_values(struct lin_items *items, uint64_t *values)
 }
 
 /*
- * Assigns the revision that a GET returned to the PUT of that value, if only one PUT wrote the
+ * If only one PUT wrote a value, assigns to that PUT the revision that a GET returned with the
  * value. The search then need not try other revisions for that PUT. `found` is scratch space with
  * one element per value number.
  */

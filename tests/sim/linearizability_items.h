@@ -46,7 +46,10 @@ struct lin_mention {
     uint64_t shown_with; /* The value that a GET returned with this revision. */
     bool owned;          /* True if the write that produced this revision is known. */
     bool shown;
-    bool of_put; /* True if a precondition on this revision held, so a PUT produced it. */
+    /*
+     * True if a precondition on this revision held, which proves that a PUT produced the revision.
+     */
+    bool of_put;
 };
 
 /* A completed item that must be ordered before the key's revision exceeds `revision`. */
@@ -56,11 +59,13 @@ struct lin_named {
 };
 
 struct lin_items {
-    struct lin_item *items; /* Sorted by invocation time, as are both lists. */
+    /* Sorted by invocation time. The lists of completed and pending items use the same order. */
+    struct lin_item *items;
     size_t count;
     struct lin_mention *mentions; /* Sorted by revision. */
     size_t mention_count;
-    struct lin_mention *open; /* The mentions whose write is unknown. */
+    /* The mentioned revisions for which it is unknown which write produced them. */
+    struct lin_mention *open;
     size_t open_count;
     struct lin_named *named; /* Sorted by revision. */
     size_t named_count;

@@ -376,7 +376,8 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
 
     expect_accepted(2209, &limits);
     expect_accepted(2821, &limits);
-    expect_accepted(41180, &limits); /* The search must postpone a pending write. */
+    /* For this seed, the search succeeds only if it postpones a pending write. */
+    expect_accepted(41180, &limits);
 }
 
 /* A stale read at the end of a long history must be found and explained in a few lines. */

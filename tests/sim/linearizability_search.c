@@ -45,7 +45,7 @@ struct visit {
     struct lin_hash hash; /* Hash of the state and of the completed items that are ordered. */
     uint32_t next;        /* The next visit in the same bucket, or LIN_NOTHING. */
     uint32_t item;        /* The item that led to this node, or LIN_NOTHING at the root. */
-    /* The nearest visit on the path to this node, itself included, whose item is pending. */
+    /* The last visit on the path to this node whose item is pending. It may be this visit. */
     uint32_t last_pending;
     uint32_t previous_pending; /* The parent's last_pending. */
     bool on_stack;             /* True while the node is on the search stack. */
@@ -55,7 +55,8 @@ struct visit {
 struct node {
     struct lin_state state;   /* State of the key at this node. */
     uint64_t earliest_return; /* Earliest return time of the completed items already tried. */
-    size_t trail;             /* Length of the trail before the operation that led to this node. */
+    /* Length of search.trail before the operation that led to this node was added. */
+    size_t trail;
     size_t named;   /* Number of leading elements of items.named that are already ordered. */
     uint32_t visit; /* This node's record, or LIN_NOTHING if it has none. */
     uint32_t item;  /* The last item tried, or LIN_NOTHING. */
@@ -64,7 +65,10 @@ struct node {
     bool idle;      /* True if a pending write led here and no operation has depended on it yet. */
 };
 
-/* A pending write that was already used when the search needed it at its furthest dead end. */
+/*
+ * A pending write to postpone. The search needed this write at its deepest dead end, but had
+ * already used it.
+ */
 struct postponement {
     size_t place;   /* The write's position in the input, or SIZE_MAX if there is no such write. */
     uint64_t until; /* The invocation time of the operation that needed the write. */
@@ -84,13 +88,16 @@ struct search {
     size_t visit_count;
     const struct lin_limits *limits;
     uint64_t steps;
-    size_t fewest_left; /* The lowest completed_left at a dead end. */
+    size_t fewest_left; /* The lowest value of completed_left seen at any dead end. */
     struct postponement postponement;
 };
 
 /* ---- hashing --------------------------------------------------------------------------------- */
 
-/* Adds a member to a set hash or removes it. XOR makes the hash independent of order. */
+/*
+ * Adds a member to, or removes a member from, the hash of a set. XOR makes the hash independent of
+ * order.
+ */
 static void toggle(struct lin_hash *set, struct lin_hash member)
 {
     set->low ^= member.low;
@@ -156,7 +163,10 @@ static int grow_visits(struct search *search)
 /* Returns true if the current node has used every pending write that the visited node had used. */
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
-    /* The rest of the chain from a node on the stack is part of the current path. */
+    /*
+     * Stop at a visit that is on the search stack, because all earlier visits in the chain are on
+     * the current path.
+     */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
         search->steps++;
@@ -367,7 +377,7 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
-    /* An idle node always has a parent. */
+    /* A node whose `idle` flag is set always has a parent. */
     return node->idle &&
            lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
@@ -441,7 +451,10 @@ static void ascend(struct search *search)
     }
 }
 
-/* At the furthest dead end so far, finds the last used pending write that would resolve it. */
+/*
+ * If this is the deepest dead end so far, finds the most recently used pending write that would let
+ * the search continue.
+ */
 static void note_dead_end(struct search *search)
 {
     const struct lin_item *items = search->items.items;
@@ -453,7 +466,10 @@ static void note_dead_end(struct search *search)
     }
     search->fewest_left = search->completed_left;
     search->postponement.place = SIZE_MAX;
-    /* The operation that returned first holds back all later ones. */
+    /*
+     * Find the operation that returned first. It must be ordered before any operation that was
+     * invoked after it returned.
+     */
     for (uint32_t i = blocked->next;
          i != LIN_NOTHING && items[i].operation.invoked <= blocked->operation.returned;
          i = items[i].next) {
@@ -570,7 +586,10 @@ int lin_search(const struct lin_operation *operations, size_t count,
         write->invoked = postponement.until;
         rc = search_once(stricter, count, limits, &retried, steps, &postponement);
     }
-    /* An order for the stricter history is valid for the original. A violation proves nothing. */
+    /*
+     * Postponing a write only adds constraints, so a linearization found in a retry is also valid
+     * for the original history. A violation found in a retry proves nothing.
+     */
     if (rc == MS_OK && retried == LIN_OK) {
         *result = LIN_OK;
     }

@@ -111,7 +111,8 @@ struct raft_snapshot *machine_to_snapshot(const struct machine *machine,
     buffer->base = (struct raft_buffer){.refs = 1, .destroy = destroy_buffer};
     buffer->machine = *machine;
     (void)raft_snapshot_create(&wire_alloc, machine->applied, machine->applied_term, conf,
-                               &buffer->base, &snapshot); /* wire_alloc never fails. */
+                               /* This call cannot fail, because wire_alloc always succeeds. */
+                               &buffer->base, &snapshot);
     raft_buffer_release(&buffer->base);
     return snapshot;
 }

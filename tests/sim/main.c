@@ -22,16 +22,16 @@
 #define UNDECIDED_PERCENT_MAX 1
 
 /*
- * Seeds that detect rare bugs, each annotated with the bug. These seeds always run first. Changing
- * how the simulation draws random numbers changes their runs, so run `make mutations` afterward to
- * check that the bugs are still detected.
+ * Seeds that detect rare bugs. The comment on each seed describes its bug. These seeds always run
+ * first. If you change how the simulation draws random numbers, the seeds produce different runs,
+ * so use `make mutations` to check that the bugs are still detected.
  */
 static const uint64_t regressions[] = {
-    1,    /* A node led before its vote was durable, and led twice in one term. */
-    5,    /* A delayed append truncated acknowledged entries. */
-    26,   /* A leader served reads without a heartbeat round. */
-    77,   /* A node voted for a candidate whose log ended in an older term. */
-    111,  /* A follower voted for another node during a leader lease. */
+    /* A node became the leader before its vote was durable, and was elected twice in one term. */
+    1,       5, /* A delayed append truncated acknowledged entries. */
+    26,         /* A leader served reads without a heartbeat round. */
+    77,         /* A node voted for a candidate whose log ended in an older term. */
+    111,        /* A follower voted for another node during a leader lease. */
     140,  /* A response from a removed member was credited to a new member with the same ID. */
     143,  /* A node installed an older snapshot. */
     416,  /* Replacement entries were treated as durable after the original entries were written. */

@@ -157,7 +157,7 @@ static void propose_change(struct sim *sim, struct sim_node *node)
     }
     if (status.conf.voters_outgoing.count > 0) {
         if (!status.conf.auto_leave || sim_chance(sim, 300)) {
-            change.count = 0; /* An empty change leaves the joint configuration. */
+            change.count = 0; /* An empty change makes the cluster leave the joint configuration. */
             propose(sim, node, &change);
         }
         return;
@@ -200,9 +200,9 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if a member that was just added again can safely be a new machine. An empty disk has
- * no votes or entries, so no node may still rely on the old machine. The old machine must not have
- * a later term, and must not be in any other node's configuration.
+ * Returns true if a member that was just added again can safely be replaced by a new machine. The
+ * new machine's disk has no votes or entries, so no node may still rely on the old machine. The old
+ * machine must not have a later term, and must not be in any other node's configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -249,7 +249,8 @@ static void transfer(struct sim *sim, struct sim_node *node)
     node_id target = sim_any_node(sim)->id;
 
     REPORT(node->id, "is asked to transfer leadership", "", "target", target);
-    (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target)); /* Failure is harmless. */
+    /* It is harmless if this call fails. */
+    (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target));
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -265,7 +266,8 @@ void members_change(struct sim *sim)
         transfer(sim, node);
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
-        (void)MEMORY_TRY(node, raft_forget_leader(node->raft)); /* Failure is harmless. */
+        /* It is harmless if this call fails. */
+        (void)MEMORY_TRY(node, raft_forget_leader(node->raft));
         node_refresh_status(sim, node);
         node_touch(sim, node);
     } else if (sim_chance(sim, 100)) {

@@ -37,7 +37,7 @@ static void send_copy(struct sim *sim, const struct raft_message *message, uint6
                  sim_node(sim, message->to)->machines_before, packet);
 }
 
-/* Schedules the report to a snapshot's sender of whether the snapshot arrived. */
+/* Schedules an event that tells a snapshot's sender whether the snapshot arrived. */
 static void schedule_snapshot_report(struct sim *sim, struct sim_node *from, node_id to,
                                      enum event_kind kind, uint64_t delay_us)
 {
@@ -50,7 +50,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     bool lost;
     uint64_t delay_us;
 
-    /* Forwarded requests keep their original sender, and the check ignores them. */
+    /* This check ignores forwarded requests, which still name their original sender. */
     check_response_durable(sim, from, message);
     if (to == NULL) {
         return;
@@ -81,9 +81,9 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
 }
 
 /*
- * Returns true for a vote from a replacement machine, if the recipient has not applied the
- * replacement yet. The recipient would count it as the old machine's vote. Real nodes detect this
- * case by the data id.
+ * Returns true for a vote from a machine that has replaced a member, if the recipient has not
+ * applied that membership change yet. The recipient would count the vote as coming from the old
+ * machine. Real nodes detect this case by comparing data ids, which identify data directories.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                      const struct raft_message *packet)
@@ -135,7 +135,10 @@ static void split(struct sim *sim, bool one_way)
     }
 }
 
-/* Drops a node's incoming messages (ways 0), outgoing messages (ways 1), or both (ways 2). */
+/*
+ * Drops a node's incoming messages if `ways` is 0, its outgoing messages if `ways` is 1, or both if
+ * `ways` is 2.
+ */
 static void isolate(struct sim *sim, node_id id, uint64_t ways)
 {
     for (node_id other = 1; other <= SIM_NODES_MAX; other++) {

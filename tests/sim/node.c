@@ -320,8 +320,9 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Randomly rolls back the stored commit index. The commit index is not synced by itself and a torn
- * write can omit it, so safety must not depend on it. The bootstrap entries always stay committed.
+ * Randomly rolls back the stored commit index. Safety must not depend on that index, because a
+ * change to it does not trigger a sync and a torn write can omit it. The bootstrap entries always
+ * stay committed.
  */
 static void roll_back_commit(struct sim *sim, struct disk *disk)
 {

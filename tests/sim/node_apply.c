@@ -135,15 +135,18 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * The change was invalid, or a snapshot covers it. In the second case, wait until the
-         * snapshot is durable.
+         * Either the change was invalid, or a snapshot includes it. If a snapshot includes it, wait
+         * until that snapshot is durable.
          */
         return entry->index > node->snapshot_seen;
     }
     return conf->durable;
 }
 
-/* Applies up to `budget` entries of an item. Returns true if the item is complete. */
+/*
+ * Applies up to `budget` entries of a MsgStorageApply. Returns true if all of its entries have been
+ * processed.
+ */
 static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item *item,
                        size_t budget)
 {

@@ -51,7 +51,7 @@ static void check_leadership(struct sim *sim, struct sim_node *node, bool stalle
     if (node->basic.state != RAFT_STATE_LEADER || (node->basic.is_voter && !stalled)) {
         node->transfer_since = 0;
         if (node->basic.lead_transferee != 0) {
-            /* The next tick retries after a failure. */
+            /* If this call fails, the next tick retries it. */
             (void)MEMORY_TRY(node, raft_repeat_transfer(node->raft));
         }
     } else if (node->transfer_since == 0) {

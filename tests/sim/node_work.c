@@ -7,8 +7,9 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/wire.h"
 
-#define READIES_MAX 10000 /* More consecutive raft_ready() batches than this indicate a livelock. \
-                           */
+#define READIES_MAX                                                               \
+    10000 /* More consecutive raft_ready() batches than this indicate a livelock. \
+           */
 
 /* ---- storage callbacks ---- */
 
@@ -75,7 +76,10 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
         return MS_EAGAIN;
     }
     if (check_conf_digest(&node->disk.snapshot.conf) != check_conf_digest(&node->machine.conf)) {
-        /* A member added since the snapshot would reject it, so request a newer snapshot. */
+        /*
+         * A member that was added after the snapshot was taken would reject the snapshot, so
+         * request a newer one.
+         */
         node_want_snapshot(node->sim, node);
         return MS_EAGAIN;
     }
@@ -216,8 +220,8 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Publish after routing, so that pending replacements are known, and before any message is
-     * delivered.
+     * Publish the commit index after routing the messages, so that it is known which entries are
+     * about to be replaced. This must happen before any message is delivered.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -238,7 +242,7 @@ static void campaign_if_sole(struct sim *sim, struct sim_node *node)
         (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until)) {
         return;
     }
-    /* The next node_work() retries after a failure. */
+    /* If this call fails, the next node_work() retries it. */
     (void)MEMORY_TRY(node, raft_campaign(node->raft));
     node_refresh_status(sim, node);
 }
@@ -307,7 +311,7 @@ static void step(struct sim *sim, struct sim_node *node, const struct raft_messa
         message->from == RAFT_APPLY_THREAD) {
         MEMORY_RETRY(node, rc, raft_step(node->raft, message));
     } else {
-        /* A peer message that fails is treated as lost. */
+        /* If the core fails to process a peer message, the message is treated as lost. */
         rc = MEMORY_TRY(node, raft_step(node->raft, message));
     }
     if (!tolerable(rc)) {
@@ -343,7 +347,7 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     }
     if (message->type == RAFT_MSG_SNAP) {
         /*
-         * Process the snapshot immediately, because the core has already switched to its
+         * Process the snapshot immediately, because the core has already switched to the snapshot's
          * configuration.
          */
         node_work(sim, node);

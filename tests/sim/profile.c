@@ -73,8 +73,8 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Chooses the core options for which production uses non-default values. They use a separate random
- * generator, so they do not alter the other random choices of a seed.
+ * Chooses the core options for which production uses non-default values. A separate random
+ * generator is used, so that the other random choices of a seed do not change.
  */
 static void draw_options(struct sim *sim)
 {

@@ -13,18 +13,18 @@
 enum event_kind {
     EVENT_TICK, /* A node's clock ticks. */
     /*
-     * A message arrives. The event owns the payload, and `generation` identifies the target
-     * machine.
+     * A message arrives. The event owns the payload. `generation` tells apart the machines that
+     * have had the target's node id.
      */
     EVENT_PACKET,
     EVENT_WORK,     /* raftd processes its pending work. */
     EVENT_DISK,     /* A write batch becomes durable. `generation` is the batch number. */
-    EVENT_APPLY,    /* storaged applies entries. `generation` is storaged's. */
-    EVENT_FETCH,    /* Old entries have been loaded. `generation` is raftd's. */
-    EVENT_SNAPSHOT, /* storaged writes a snapshot. `generation` is storaged's. */
+    EVENT_APPLY,    /* storaged applies entries. `generation` identifies the storaged process. */
+    EVENT_FETCH,    /* Old entries have been loaded. `generation` identifies the raftd process. */
+    EVENT_SNAPSHOT, /* storaged writes a snapshot. `generation` identifies the storaged process. */
     /*
-     * A snapshot was delivered. `generation` is the sending raftd's, and the payload is the
-     * recipient.
+     * A snapshot was delivered. `generation` identifies the raftd process that sent it, and the
+     * payload identifies the recipient.
      */
     EVENT_SENT_SNAPSHOT,
     EVENT_LOST_SNAPSHOT, /* A snapshot was lost. The fields are as for EVENT_SENT_SNAPSHOT. */
@@ -35,7 +35,7 @@ enum event_kind {
      */
     EVENT_CLIENT,
     EVENT_MEMBERS,
-    EVENT_RETURN, /* The recently removed member `node` is added again. */
+    EVENT_RETURN, /* A recently removed member, identified by `node`, is added again. */
     EVENT_FAULT,
     EVENT_HEAL_NETWORK,
 };

@@ -9,15 +9,15 @@
 
 #include "tests/sim/wire.h"
 
-/* Election timeouts allowed for all members to catch up after the faults stop. */
+/* Number of election timeouts within which all members must catch up after the faults stop. */
 #define RECOVERY_ELECTIONS 60
-/* Election timeouts allowed for replacing a leader whose disk has stalled. */
+/* Number of election timeouts within which a leader with a stalled disk must be replaced. */
 #define STALLED_ELECTIONS 20
 /* Fixed recovery time added for disk latency, which does not scale with the election timeout. */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * Recovery time added per missing entry, plus one round trip. Catching up is slow when each message
- * has one entry and only one message may be in flight.
+ * Extra recovery time for each missing entry, in addition to one round trip per entry. Catching up
+ * is slow when each message has one entry and only one message may be in flight.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 
@@ -354,7 +354,10 @@ static void recover(struct sim *sim)
     while (!recovered(sim, after)) {
         next_event(sim);
         if (sim->now >= next_probe) {
-            /* Often propose at the leader, because a removed node may be unable to reach it. */
+            /*
+             * Propose at the leader half of the time, because a random node may have been removed
+             * and be unable to reach the leader.
+             */
             struct sim_node *node = leader(sim);
 
             next_probe = sim->now + 3 * election_us(sim);

@@ -44,7 +44,10 @@ struct sim_profile {
     uint64_t max_committed_bytes;
     uint64_t max_unstable_bytes;
     uint32_t max_inflight_messages;
-    /* A removed leader keeps leading until it has transferred leadership; see node_tick.c. */
+    /*
+     * If true, a removed leader remains the leader until it has transferred leadership; see
+     * node_tick.c.
+     */
     bool leads_on_when_removed;
     bool lease;      /* Leaders serve reads from a leader lease that a quorum has confirmed. */
     bool core_lease; /* Use RAFT_READ_LEASE, with faults restricted so that the mode is safe. */
@@ -114,7 +117,8 @@ struct sim_node {
     bool fetching;
     bool work_scheduled;
     bool apply_scheduled;
-    bool apply_blocked;       /* True while applying waits for a disk write. */
+    /* True while entries cannot be applied until a disk write completes. */
+    bool apply_blocked;
     raft_index snapshot_seen; /* Index of the last snapshot that the core accepted from a leader. */
     struct raft_basic_status basic; /* Status after the last call into the core. */
     raft_index checked_commit; /* Commit index up to which the log was compared with other nodes. */
@@ -145,7 +149,7 @@ struct sim_node {
     struct machine machine;
     bool snapshot_scheduled;
 
-    /* The status page, which survives a raftd crash but not a power failure. */
+    /* Commit index in the status page, which survives a raftd crash but not a power failure. */
     raft_index page_commit;
     bool page_leader;
 
@@ -278,11 +282,14 @@ void node_create(struct sim *sim, node_id id, size_t voters);
 /* Frees all state of a node. */
 void node_destroy(struct sim_node *node);
 /*
- * Replaces a node with a new machine that has the same id and an empty disk. `index` is the change
- * that added the new machine.
+ * Replaces a node with a new machine that has the same id and an empty disk. `index` is the log
+ * index of the membership change that added the new machine.
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
-/* Allows a node to campaign only after it has applied the change that added its current machine. */
+/*
+ * Updates whether a node may campaign. It may do so only after applying the membership change that
+ * added its current machine.
+ */
 void node_update_candidacy(struct sim_node *node);
 /* Starts raftd from storaged's state. Does nothing while storaged is down. */
 void node_start(struct sim *sim, struct sim_node *node);
@@ -295,7 +302,9 @@ void node_kill_storage(struct sim *sim, struct sim_node *node);
 
 /* Restarts a node's storaged, if it is down. */
 void node_start_storage(struct sim *sim, struct sim_node *node);
-/* Simulates a power failure, which loses both processes and the in-memory state machine. */
+/*
+ * Simulates a power failure, which kills both processes and discards the in-memory state machine.
+ */
 void node_cut_power(struct sim *sim, struct sim_node *node);
 /* Returns the node's local time, including clock drift. */
 uint64_t node_clock(const struct sim *sim, const struct sim_node *node);
@@ -390,8 +399,8 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Reacts to the first application of the change at `index`. May schedule a removed member's return,
- * or replace an added member's machine.
+ * Called when the first node applies the membership change at `index`. May schedule a removed
+ * member to be added again, or give an added member a new machine.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);
@@ -421,7 +430,10 @@ void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic
  * no pending work.
  */
 void check_log(struct sim *sim, struct sim_node *node);
-/* Checks that the leader leaves the snapshot state for a member that can be served from the log. */
+/*
+ * Checks that the leader does not keep a member in RAFT_PROGRESS_SNAPSHOT when that member can
+ * catch up from the log.
+ */
 void check_streaming(const struct sim_node *node, node_id member);
 /* Checks that an outgoing vote or acknowledgment is backed by durable state. */
 void check_response_durable(struct sim *sim, const struct sim_node *node,

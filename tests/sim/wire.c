@@ -33,7 +33,8 @@ struct raft_buffer *wire_copy_bytes(const void *bytes, size_t len_bytes, uint8_t
 {
     struct raft_buffer *buffer = NULL;
 
-    (void)raft_buffer_create(&wire_alloc, len_bytes, &buffer, out); /* wire_alloc never fails. */
+    /* This call cannot fail, because wire_alloc always succeeds. */
+    (void)raft_buffer_create(&wire_alloc, len_bytes, &buffer, out);
     if (len_bytes > 0) {
         memcpy(*out, bytes, len_bytes);
     }

@@ -28,10 +28,17 @@ struct cluster_node {
     struct sockaddr_in api;
     char api_host[CLUSTER_ADDRESS_BYTES];
     char peer_url[CLUSTER_URL_BYTES];
-    bool prepared;          /* node_init() has been called. */
-    bool is_initial_member; /* Bootstraps the cluster. Other nodes start with --join. */
-    bool cut;               /* Disconnected from all peers. */
-    bool isolated;          /* Disconnected from other isolated nodes only. */
+    bool prepared; /* node_init() has been called. */
+    /*
+     * True if the node is one of those that bootstrap the cluster. Other nodes start with --join.
+     */
+    bool is_initial_member;
+    bool cut; /* True if the node is disconnected from all peers. */
+    /*
+     * True if the node cannot reach other nodes that have this flag set. It can still reach the
+     * remaining nodes.
+     */
+    bool isolated;
 };
 
 struct cluster {
@@ -40,7 +47,11 @@ struct cluster {
     struct cluster_node nodes[CLUSTER_NODES_MAX];
     /* If test_ns_fd is -1, all nodes use 127.0.0.1 and cannot be partitioned. */
     struct cluster_network network;
-    const char *cannot_cut_reason; /* Set if cluster_can_cut() is false. Report it as a skip. */
+    /*
+     * The reason why partitions are unavailable, if cluster_can_cut() returns false. Use it as the
+     * message when skipping a test.
+     */
+    const char *cannot_cut_reason;
     char key_path[192];
     const char *const *arguments; /* Borrowed, NULL-terminated arguments for every node. */
     const char *const *node_arguments[CLUSTER_NODES_MAX]; /* Extra arguments per node, or NULL. */
@@ -74,8 +85,8 @@ void cluster_start_all(struct cluster *cluster);
 void cluster_drain_notifications(const struct cluster *cluster);
 
 /*
- * Kills all processes of a running node with SIGKILL. With power_cut, also deletes the node's files
- * in memory.
+ * Kills all processes of a running node with SIGKILL. If power_cut is true, also deletes the files
+ * in the node's memory directory.
  */
 void cluster_kill(struct cluster *cluster, size_t position, bool power_cut);
 
@@ -92,8 +103,8 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
 void cluster_cut(struct cluster *cluster, size_t position, bool cut);
 
 /*
- * Adds a node to, or removes it from, the set of isolated nodes. Isolated nodes cannot reach each
- * other but can reach all other nodes.
+ * Sets whether a node belongs to the isolated group. Nodes in that group cannot reach each other
+ * but can reach all other nodes.
  */
 void cluster_isolate(struct cluster *cluster, size_t position, bool isolated);
 

@@ -126,8 +126,8 @@ static bool add_node(struct cluster_network *network, size_t position)
 }
 
 /*
- * Adds permanent ARP entries for all peers to a node. Without them, a restored link would stay
- * unusable for seconds because of the failed ARP lookups.
+ * Gives a node permanent ARP entries for all its peers. Without these entries, failed ARP lookups
+ * would keep a restored link unusable for seconds.
  */
 static bool add_static_arp_entries(const struct cluster_network *network, size_t position)
 {

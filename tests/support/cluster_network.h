@@ -55,8 +55,8 @@ void cluster_network_cut_one_way(const struct cluster_network *network, size_t f
                                  bool cut);
 
 /*
- * Sets whether a node is isolated. Isolated nodes cannot reach each other but can reach all other
- * nodes.
+ * Sets whether a node belongs to the isolated group. Nodes in that group cannot reach each other
+ * but can reach all other nodes.
  */
 void cluster_network_isolate(const struct cluster_network *network, size_t position, bool isolated);
 

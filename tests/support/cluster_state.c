@@ -1,6 +1,6 @@
 /*
- * Polls the admin sockets for the leader and the REST API for keys. Neither offers a notification
- * to wait for.
+ * Polls the admin sockets to find the leader, and polls the REST API to read keys. Polling is
+ * necessary because neither interface sends notifications.
  */
 #include "tests/support/cluster_state.h"
 

@@ -13,8 +13,12 @@
 
 struct disk {
     int fd;        /* Root directory of the file system. */
-    int reaper_fd; /* Closing this pipe triggers the reaper process. */
-    pid_t reaper;  /* Thaws the file system if the test dies, so that blocked processes can exit. */
+    int reaper_fd; /* Closing this pipe makes the reaper process thaw the file system. */
+    /*
+     * A helper process that thaws the file system if the test dies, so that blocked processes can
+     * exit.
+     */
+    pid_t reaper;
 };
 
 /*

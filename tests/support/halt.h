@@ -13,7 +13,11 @@
 
 struct halt {
     pid_t tracer;
-    int fd; /* The tracer writes one byte after attaching and another when the point is reached. */
+    /*
+     * The tracer writes one byte to this pipe after attaching, and another byte when the stopping
+     * point is reached.
+     */
+    int fd;
 };
 
 /*

@@ -112,7 +112,7 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
 /* Clears the options that the previous request may have set. */
 static void reset_request(CURL *curl)
 {
-    /* Selects POST, so it must come before CURLOPT_HTTPGET. */
+    /* Setting this option selects the POST method, so it must come before CURLOPT_HTTPGET. */
     (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, NULL);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 0L);
     (void)curl_easy_setopt(curl, CURLOPT_HTTPGET, 1L);

@@ -52,8 +52,8 @@ void http_client_set_http2(struct http_client *client);
 
 /*
  * Sends one request and waits for the response. Returns the HTTP status, or 0 if there was no
- * response. *response is overwritten. Zero it before its first use, and call http_response_fini()
- * after its last.
+ * response. Overwrites *response. Zero that struct before its first use, and call
+ * http_response_fini() when you are done with it.
  */
 int http_send(struct http_client *client, const struct http_request *request,
               struct http_response *response);

@@ -65,10 +65,10 @@ static void print_log_tail(const struct node *node)
 }
 
 /*
- * Waits until the test closes its end of the pipe, then removes the node's directories. The reaper
- * does this because the test may have entered its own mount namespace. A test that finishes
- * normally writes one byte first. Otherwise the test has died, and the reaper prints the node's
- * log.
+ * Waits until the test closes its end of the pipe, then removes the node's directories. A separate
+ * reaper process does the removal because the test may have entered its own mount namespace. A test
+ * that finishes normally writes one byte before closing the pipe. If that byte is missing, the test
+ * has died, and the reaper prints the node's log.
  */
 static void run_reaper(const struct node *node, int pipe_fd)
 {
@@ -232,7 +232,7 @@ void node_spawn(struct node *node, const struct node_launch *launch)
     if (node->pid == 0) {
         exec_node(node, launch, &line);
     }
-    /* The child does the same, because either process may run first. */
+    /* The child also calls setpgid(), because either process may run first. */
     (void)setpgid(node->pid, node->pid);
     node->pid_fd = pidfd_open(node->pid, 0);
     check_that(node->pid_fd >= 0, "pidfd_open: %s", strerror(errno));

@@ -37,7 +37,7 @@ struct node {
     int ready_fd;         /* Receives the sd_notify datagrams. */
     pid_t pid;            /* The supervisor's pid, or 0 if the node is not running. */
     int pid_fd;
-    int reaper_fd; /* Closing this pipe triggers the reaper's cleanup. */
+    int reaper_fd; /* Closing this pipe makes the reaper process remove the node's directories. */
     pid_t reaper;
     bool passed;
 };
@@ -45,7 +45,8 @@ struct node {
 struct node_launch {
     const char *const *arguments;   /* NULL-terminated. Appended to the default arguments. */
     const char *const *environment; /* NULL-terminated NAME=value list, added to the environment. */
-    bool bare;                      /* Omit the default --port, --data-dir and --memory-dir. */
+    /* If true, the default --port, --data-dir and --memory-dir arguments are omitted. */
+    bool bare;
     bool socket_activation; /* Pass listen_fd to the node as systemd would (LISTEN_FDS=1). */
     int listen_fd;          /* Used only with socket_activation. */
     rlim_t file_bytes_max;  /* RLIMIT_FSIZE for the node, or 0 for no limit. */

@@ -1,5 +1,6 @@
 /*
- * Runs each client in a thread. The lock protects the records and is not held during a request.
+ * Runs each client in a thread. A lock protects the client's request records and is not held during
+ * a request.
  */
 #include "tests/support/traffic.h"
 
@@ -15,7 +16,10 @@
 enum {
     PATH_BYTES = 64,
     PAUSE_MS = 2, /* Pause after a success, to leave CPU time for the nodes. */
-    /* Longer pause after a failure, so that instant failures do not fill the records. */
+    /*
+     * Longer pause after a failure, so that requests that fail instantly do not fill the array of
+     * request records.
+     */
     FAILURE_PAUSE_MS = 10
 };
 
@@ -139,8 +143,8 @@ void traffic_fini(struct traffic *traffic)
 /* ---- statistics ---- */
 
 /*
- * Returns the first successful request at index `from` or later that was sent at or after since, or
- * NULL.
+ * Returns the first successful request at index `from` or later that was sent at or after the time
+ * `since`. Returns NULL if there is none.
  */
 static const struct traffic_request *find_success(const struct traffic *traffic, size_t from,
                                                   struct ms_instant since)

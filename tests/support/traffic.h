@@ -2,8 +2,8 @@
  * Background clients that send requests to one node continuously and record their timing.
  *
  * A writer puts a new key with each request, so that every acknowledged write can be verified
- * later. A reader gets the newest key that a writer has had acknowledged, so a 404 response is a
- * stale read. Each client has its own thread and sends one request at a time.
+ * later. A reader requests the key of the writer's newest acknowledged write, so a 404 response is
+ * a stale read. Each client has its own thread and sends one request at a time.
  */
 #ifndef METASTORE_TESTS_SUPPORT_TRAFFIC_H
 #define METASTORE_TESTS_SUPPORT_TRAFFIC_H
@@ -43,7 +43,10 @@ struct traffic {
 
 /* Starts a writer that puts keys under /traffic/NAME/ on the node at url. */
 void traffic_start_writer(struct traffic *traffic, const char *url, const char *name);
-/* Starts a reader that gets the keys acknowledged to writer. writer must outlive the reader. */
+/*
+ * Starts a reader that requests the keys whose writes were acknowledged to `writer`. The writer
+ * must outlive the reader.
+ */
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer);
 
 /* Stops the client after its current request. The records remain available until traffic_fini(). */
@@ -53,8 +56,8 @@ void traffic_stop(struct traffic *traffic);
 void traffic_fini(struct traffic *traffic);
 
 /*
- * Waits until a request sent at or after since succeeds (status 200 or 204). Returns the
- * milliseconds from since to that response, or -1 on timeout.
+ * Waits until a request sent at or after the time `since` succeeds (status 200 or 204). Returns the
+ * milliseconds from `since` to that response, or -1 on timeout.
  */
 int traffic_wait_success(struct traffic *traffic, struct ms_instant since, unsigned timeout_ms);
 
@@ -73,8 +76,8 @@ uint64_t traffic_longest_gap_ms(struct traffic *traffic, struct ms_instant from,
 size_t traffic_count_stale(struct traffic *traffic);
 
 /*
- * Counts a stopped writer's acknowledged writes that are missing from state, which is the result of
- * cluster_state_read() for /traffic/.
+ * Counts a stopped writer's acknowledged writes that are missing from `state`. Pass the string that
+ * cluster_state_read() returns for /traffic/.
  */
 size_t traffic_count_lost(const struct traffic *traffic, const char *state);
 

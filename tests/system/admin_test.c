@@ -282,7 +282,7 @@ Test(admin, single_node_is_sole_member_and_leader)
 Test(admin, invalid_membership_changes_are_rejected_without_effect)
 {
     static const char *const lines[] = {
-        "member remove 1",                           /* The last voter. */
+        "member remove 1",                           /* The last voter cannot be removed. */
         "member remove 7",                           /* Unknown member. */
         "member promote 7",                          /* Unknown member. */
         "member update 7 http://127.0.0.1:7",        /* Unknown member. */
@@ -316,8 +316,8 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
 Test(admin, learner_can_be_added_updated_and_removed)
 {
     /*
-     * Adding members requires a bound peer port, and another test's node may be using the default
-     * one.
+     * A node can add members only if it has bound its peer port, and another test's node may be
+     * using the default port.
      */
     char url[64];
 

@@ -1,5 +1,6 @@
 /*
- * Tests for backing up running nodes and clusters, and for restoring new ones from the backups.
+ * Tests for backing up running nodes and clusters, and for restoring the backups into new nodes and
+ * clusters.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -14,7 +15,10 @@ SYSTEM_SUITE(backup);
 
 enum {
     NODES = 3,
-    PAIRS_BEFORE = 50 /* Pairs that must be acknowledged before the backup starts. */
+    /*
+     * Number of write pairs (see struct pairs) that must be acknowledged before the backup starts.
+     */
+    PAIRS_BEFORE = 50
 };
 
 /* Restores the backup into data_dir for the node with the given ID. */
@@ -84,7 +88,7 @@ static void pairs_wait(struct pairs *pairs, long acked)
 {
     const struct timespec pause = {.tv_nsec = 1000 * 1000};
 
-    /* The writer offers no notification, so poll. */
+    /* Poll, because the writer sends no notification. */
     while (atomic_load(&pairs->acked) < acked) {
         (void)nanosleep(&pause, NULL);
     }
@@ -208,8 +212,8 @@ static uint64_t revision_after_restore(const char *value)
 }
 
 /*
- * A revision never identifies two different values. This holds across the original store, a
- * restore, a second restore of the same file, and a restore of a restored store.
+ * A revision never identifies two different values. This holds across the original store, two
+ * stores restored from the same file, and a store restored from a backup of a restored store.
  */
 Test(backup, revisions_are_never_reused)
 {
@@ -361,7 +365,7 @@ static void wait_leader_at(size_t position)
 
 /*
  * Two nodes are restored in place, and the third restarts with the old cluster's data. The restored
- * nodes reject it, and none of its data reaches them.
+ * nodes must reject the third node and must not receive any of its data.
  */
 Test(backup, node_of_the_old_cluster_is_rejected)
 {
@@ -420,7 +424,7 @@ Test(backup, node_of_the_old_cluster_is_rejected)
 
 /* ---- interrupted backups ---- */
 
-/* Whenever storaged is killed, the result is either a complete backup or an error and no file. */
+/* No matter when storaged is killed, the backup either completes, or fails and leaves no file. */
 Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 {
     const char *const argv[] = {node_ctl(), "-S", node.admin_path, "backup", backup_path, NULL};

@@ -21,7 +21,7 @@
 
 enum {
     NODES = 3,
-    ELECTION_TIMEOUT_MS = 1000, /* metastore's default. */
+    ELECTION_TIMEOUT_MS = 1000, /* The default election timeout of metastore. */
     WAIT_TIMEOUT_MS = 30000
 };
 
@@ -78,8 +78,8 @@ static inline size_t cluster_begin(const char *const *arguments)
 }
 
 /*
- * Waits until each node other than `except` has acknowledged a write sent after since. Returns the
- * shortest such delay in milliseconds.
+ * Waits until each node other than `except` has acknowledged a write sent after the time `since`.
+ * Returns the milliseconds from `since` to the earliest of these acknowledgments.
  */
 static inline int wait_success_on_others(size_t except, struct ms_instant since)
 {

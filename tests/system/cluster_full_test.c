@@ -14,7 +14,7 @@ MEMBERS_SUITE(cluster_full);
 
 enum {
     VALUE_BYTES = 100000,
-    VALUES = 400 /* In total, more than the log has preallocated. */
+    VALUES = 400 /* Together, these values need more space than the log has preallocated. */
 };
 
 #define DISK_OPTIONS "size=160m"
@@ -129,7 +129,7 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
 
 /*
  * The follower recovers without intervention. It receives a new, smaller snapshot instead of the
- * one that did not fit.
+ * snapshot that did not fit on its disk.
  */
 Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
 {

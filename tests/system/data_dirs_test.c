@@ -8,8 +8,8 @@
 MEMBERS_SUITE(data_dirs);
 
 /*
- * Removes a member and adds it again with an empty data directory, as a rejected member's log
- * advises.
+ * Removes a member and adds it again with an empty data directory. This is the fix that a rejected
+ * member suggests in its log output.
  */
 static void readd_member(unsigned leader, unsigned member)
 {

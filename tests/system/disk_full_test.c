@@ -21,7 +21,10 @@
 #include "tests/timeouts.h"
 
 SYSTEM_SUITE(disk_full);
-/* Tests specific to the memory engine and the WAL. The other suite also runs on RocksDB. */
+/*
+ * Tests specific to the memory engine and the WAL. The disk_full suite, in contrast, also runs on
+ * RocksDB.
+ */
 SYSTEM_SUITE(disk_full_by_default);
 
 enum {
@@ -126,7 +129,10 @@ static bool mount_small_disk(void)
     return mount_disk(on_rocksdb() ? ROCKSDB_DISK_BYTES : DISK_BYTES);
 }
 
-/* RocksDB needs free space to flush the writes it has accepted. The WAL preallocates its space. */
+/*
+ * Returns how much disk space to leave free. RocksDB needs free space to flush the writes it has
+ * accepted, whereas the WAL preallocates its space.
+ */
 static uint64_t space_to_leave(void)
 {
     return on_rocksdb() ? UINT64_C(20) << 20 : 0;
@@ -306,8 +312,8 @@ static bool has_stalled(void)
 }
 
 /*
- * The disk usage bound holds however slow the snapshot is. This test suspends the snapshot thread
- * completely.
+ * Disk usage stays within its bound no matter how slowly the snapshot is written. This test
+ * suspends the snapshot thread completely.
  */
 Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reached)
 {
@@ -324,7 +330,10 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     }
     cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
     node_start(&node, "--request-timeout", "1000", NULL);
-    /* Makes the snapshot thread lower its priority. */
+    /*
+     * Take one snapshot, so that the snapshot thread lowers its priority and freeze_background()
+     * can find it.
+     */
     admin_command(&node, "snapshot", text, sizeof(text));
     frozen = freeze_background(threads);
     if (frozen == 0) {
@@ -417,7 +426,11 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
                "--restart-intensity", "0", "--request-timeout", "500", NULL);
     files_path(path, sizeof(path), "%s/wal/0000000000000003.wal", node.node_dir);
     while (access(path, F_OK) != 0) {
-        (void)usleep(5000); /* Wait for the spare segments, or the log would reject writes first. */
+        /*
+         * Wait until the log has preallocated its spare segments. Otherwise the log would be the
+         * first component to reject writes.
+         */
+        (void)usleep(5000);
     }
     allow_files(0);
     while (!node_log_has(&node, "worker died")) {
@@ -562,7 +575,10 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     ASSERT_STATUS(http_put(client, "/first", "f", &response), 204);
     ASSERT_STATUS(http_put(client, "/k", "stale", &response), 204);
     if (has_flushed) {
-        /* Flushes the earlier writes to RocksDB. The next write will exist only in the log. */
+        /*
+         * Restart the node to flush the earlier writes to RocksDB. The next write will then exist
+         * only in the log.
+         */
         node_stop(&node);
         node_start(&node, "--request-timeout", "1000", NULL);
     }

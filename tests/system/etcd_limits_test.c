@@ -27,7 +27,7 @@ static bool has_response(int fd, int wait_ms)
     return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms) == 1;
 }
 
-/* Repeats a request until the response contains wanted. */
+/* Repeats a request until the response contains the text `wanted`. */
 static void await(const char *path, const char *body, const char *wanted)
 {
     for (int waited_ms = 0; waited_ms < NODE_DEADLINE_MS; waited_ms += 5) {
@@ -84,7 +84,10 @@ static void scan_many_keys(void)
     (void)http_raw_read(fd, text, sizeof(text), NODE_DEADLINE_MS, &closed);
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
-    /* A transaction that writes cannot be scanned incrementally, so it is rejected. */
+    /*
+     * The same large transaction is rejected if it contains a write, because it can then no longer
+     * be executed in small steps.
+     */
     ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
                                             "{\"request_put\":{\"key\":\"eA==\"}}]}")),
                   400);
@@ -109,8 +112,8 @@ static void read_large_values(void)
 }
 
 /*
- * Returns a range request that starts at the longest key of tildes plus a zero byte. "~~~" is
- * "fn5+" in base64.
+ * Returns a range request whose start key is a maximum-length key of tildes, followed by a zero
+ * byte. "~~~" is "fn5+" in base64.
  */
 static const char *range_after_longest_key(void)
 {
@@ -166,7 +169,7 @@ Test(etcd_limits, busy_stream_does_not_starve_other_clients)
     node_finish(&node);
 }
 
-/* Returns the number in the JSON field name of a message, or 0 if the field is absent. */
+/* Returns the number in a message's JSON field called `name`, or 0 if the field is absent. */
 static uint64_t number_of(const char *message, const char *name)
 {
     const char *at = strstr(message, name);
@@ -249,7 +252,8 @@ Test(etcd_limits, lock_waiter_that_disconnects_is_dequeued)
 
 Test(etcd_limits, continuous_keepalives_do_not_delay_shutdown)
 {
-    static char reply[16 << 20]; /* Much smaller than all responses together. */
+    /* This buffer is much smaller than the total size of the responses. */
+    static char reply[16 << 20];
     bool closed;
     int fd;
 

@@ -53,8 +53,8 @@ Test(etcd, both_apis_see_the_same_keys)
 }
 
 /*
- * A lock session relies on this: the key stays while its lease is renewed, and is deleted with the
- * lease.
+ * A key exists as long as its lease is renewed, and is deleted with the lease. Lock sessions rely
+ * on this behavior.
  */
 Test(etcd, a_lease_outlives_the_workers_that_renew_it)
 {
@@ -225,7 +225,10 @@ static int start_lock_test(void)
     return events;
 }
 
-/* Waits until the node has count watches. Each waiting lock candidate uses two. */
+/*
+ * Waits until the node has `count` watches. Each client that is waiting for the lock uses two
+ * watches.
+ */
 static void await_watches(const char *count)
 {
     const struct ms_instant start = ms_clock_now();
@@ -255,7 +258,9 @@ Test(etcd, lock_passes_to_the_next_remaining_waiter)
     (void)admin_kill_worker(&node, "raftd", SIGKILL);
     ASSERT_STATUS(call("/v3/lease/revoke", "{\"ID\":1}"), 200);
     cr_assert_str_eq(field("header", "revision"), "6");
-    /* The lock is acquired only at the revoke's revision. */
+    /*
+     * The third client acquires the lock at the revision of the lease revocation, and not earlier.
+     */
     expect_text(third, "\"revision\":\"6\"");
     expect_text(third, "\"key\":\"L2wvMw==\"");
     (void)close(third);

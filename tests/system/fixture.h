@@ -47,7 +47,9 @@ static inline void fixture_fini(void)
 #define SYSTEM_SUITE(name) \
     TestSuite(name, .init = fixture_init, .fini = fixture_fini, .timeout = 120)
 
-/* Asserts that expression returns the HTTP status wanted. On failure, prints the last response. */
+/*
+ * Asserts that `expression` returns the HTTP status `wanted`. On failure, prints the last response.
+ */
 #define ASSERT_STATUS(expression, wanted)                                                          \
     do {                                                                                           \
         int status_ = (expression);                                                                \

@@ -83,7 +83,7 @@ static inline uint64_t grpc_read_varint(const uint8_t **at, const uint8_t *end)
     return 0;
 }
 
-/* Returns the first field with the number wanted in the message outer. */
+/* Returns the first field of the message `outer` whose field number equals `wanted`. */
 static inline struct grpc_field grpc_field(struct grpc_field outer, unsigned wanted)
 {
     const uint8_t *at = outer.data;

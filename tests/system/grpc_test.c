@@ -173,7 +173,7 @@ Test(grpc, calls_outlive_the_workers_that_serve_them)
 {
     static struct caller callers[CALLERS];
     static struct keepalive keepalive;
-    /* Longer than the lease would last without renewals. */
+    /* The test keeps killing workers for longer than the lease would last without renewals. */
     const uint64_t killing_ms = getenv("MS_LONG") != NULL ? 60000 : 2 * TTL_S * 1000;
     struct ms_instant start;
 

@@ -17,7 +17,10 @@
  */
 #define MEMORY_MAX_KB (100 << 10)
 
-/* Additional memory that apid may use for unread responses. Streaming responses get half of it. */
+/*
+ * Additional memory that apid may use for responses that clients have not read. Streaming responses
+ * may use half of this amount.
+ */
 #define RESPONSES_MAX_KB (256 << 10)
 
 SYSTEM_SUITE(http2);
@@ -187,7 +190,7 @@ Test(http2, header_expansion_is_bounded)
 
 /*
  * A client that keeps its flow-control window closed forces the node to buffer responses. Other
- * clients must still get theirs, even large ones.
+ * clients must still receive their responses, even large ones.
  */
 Test(http2, unread_responses_are_bounded)
 {
@@ -359,7 +362,7 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * Range reads are incremental, so many of them start before the first response reveals that the
+ * Range reads run in small steps, so many reads start before the first response reveals that the
  * client is not reading.
  */
 Test(http2, unread_range_responses_are_bounded)
@@ -397,7 +400,10 @@ Test(http2, unread_watch_events_are_bounded)
     node_finish(&node);
 }
 
-/* Each observer cancels its watch while the same event is still being delivered to the others. */
+/*
+ * Each election observer cancels its watch while the same event is still being delivered to the
+ * other observers.
+ */
 Test(http2, many_observers_lose_their_leader)
 {
     int fds[30];

@@ -1,7 +1,7 @@
 /*
- * Interrupts a node at each step of discarding a corrupt log prefix (storaged/README.md). Once the
- * log has recorded the saved state, the node must recover. Before that, it must fail to start
- * without destroying any data.
+ * Interrupts a node at each step of discarding a corrupt log prefix (storaged/README.md). The node
+ * first saves its state and records that in the log. If interrupted after that point, the node must
+ * recover. If interrupted earlier, it must fail to start without destroying any data.
  */
 #include <fcntl.h>
 #include <signal.h>

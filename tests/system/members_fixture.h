@@ -43,7 +43,8 @@ static struct peer peers[PEERS + 1];
 static struct http_response response;
 static char ctl_output[16384];
 static char key_path[FILES_PATH_BYTES]; /* Cluster key file, or "" for none. */
-static bool short_log;                  /* Take snapshots early and retain few log entries. */
+/* If true, the nodes take snapshots early and retain few log entries. */
+static bool short_log;
 /* --max-request-bytes per node, or NULL for the default. */
 static const char *request_limits[PEERS + 1];
 

@@ -190,8 +190,8 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * A second member added with a wrong URL might never connect, so the first must stay available. The
- * second member announces its real address.
+ * If a second member is added with a wrong URL, it might never connect, so the first member must
+ * stay available in the meantime. Once the second member starts, it announces its real address.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {
@@ -305,8 +305,8 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
         ASSERT_STATUS(http_put(peers[i].client, "/other", value, &response), 413);
     }
     /*
-     * With storaged stopped, raftd can send only part of the entry. Then kill storaged in the first
-     * round and raftd in the second.
+     * With storaged stopped, raftd can send only part of the entry. The first round then kills
+     * storaged, and the second round kills raftd.
      */
     for (unsigned i = 0; i < 2; i++) {
         pid_t storaged = admin_kill_worker(&peers[3].node, "storaged", SIGSTOP);
@@ -340,7 +340,10 @@ Test(membership, removed_follower_exits_and_cannot_rejoin)
     cr_assert_str_eq(role_at(leader, follower), "");
     put(leader, "/k", "w");
 
-    /* The node exits with 1 if its own data shows the removal, or with 0 if a peer reports it. */
+    /*
+     * The node exits with status 1 if its own data shows that it was removed, or with status 0 if a
+     * peer reports the removal.
+     */
     spawn(follower, peer_urls(1, 2, 3, 0), false);
     cr_assert_leq(node_wait_exit(&peers[follower].node, NODE_DEADLINE_MS), 1);
     cr_assert(node_log_has(&peers[follower].node, "removed from the cluster"));
@@ -480,7 +483,8 @@ Test(membership, member_moves_to_another_url)
 }
 
 /*
- * Every peer URL in the stored membership is outdated, and it cannot be updated without a quorum.
+ * Every peer URL in the stored membership is outdated, and the membership cannot be updated without
+ * a quorum.
  */
 Test(membership, members_that_have_all_moved_find_each_other)
 {

@@ -186,7 +186,10 @@ Test(notify, unit_files_pass_systemd_analyze)
     node_finish(&node);
 }
 
-/* A connection made before the node runs waits in the backlog and is served. */
+/*
+ * A connection made before the node starts waits in the listen backlog, and is served after
+ * startup.
+ */
 Test(notify, a_client_that_came_before_the_start_is_served)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

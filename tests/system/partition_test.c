@@ -11,7 +11,7 @@
 enum {
     CUT_MS = 5000,
     SLEEPS = 3,
-    SLEEP_MS = 2500, /* Longer than an election and than the supervisor's liveness deadline. */
+    SLEEP_MS = 2500, /* Longer than both an election and the supervisor's liveness deadline. */
     /*
      * The leader checks its quorum once per election timeout, so the second check after the
      * partition fails.

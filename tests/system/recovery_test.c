@@ -15,8 +15,8 @@
 
 SYSTEM_SUITE(recovery);
 /*
- * Tests specific to the files of the memory engine and the WAL. The other suite also runs on
- * RocksDB.
+ * Tests specific to the files of the memory engine and the WAL. The `recovery` suite, in contrast,
+ * also runs on RocksDB.
  */
 SYSTEM_SUITE(recovery_by_default);
 
@@ -193,8 +193,9 @@ static void in_memory_dir(const char *line)
 }
 
 /*
- * systemd-logind deletes a user's files in /dev/shm at logout. Whichever files are removed and
- * whichever process notices first, the node must keep its data and a new apid must find it.
+ * systemd-logind deletes a user's files in /dev/shm at logout. No matter which files are removed or
+ * which process notices first, the node must keep its data, and a new apid must be able to read
+ * that data.
  */
 static void expect_rebuild(const char *removal, const char *victim)
 {
@@ -323,7 +324,7 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
         cr_assert_eq(truncate(path, cut), 0);
         node_start(&node, NULL);
         reconnect();
-        assert_numbers(0, 9); /* The tenth write may be the truncated one. */
+        assert_numbers(0, 9); /* The truncation may have destroyed the tenth write. */
         put_numbers(20, 22);
         node_kill_all(&node);
         node_start(&node, NULL);
@@ -464,7 +465,7 @@ Test(recovery_by_default, missing_log_directory_fails_startup)
     node_stop(&node);
     cr_assert_eq(rename(wal_dir, kept), 0);
     for (int i = 0; i < 2; i++) {
-        /* The second attempt finds the empty log that the first one created. */
+        /* The second startup attempt finds the empty log that the first attempt created. */
         cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
         cr_assert(node_log_has(&node, "has been used, but its log is empty"));
         cr_assert(node_log_has(&node, node.node_dir));
@@ -517,7 +518,7 @@ static long last_replayed(void)
 
 /*
  * Simulates a power failure and takes a file lease on a file that storaged opens before replay. The
- * next storaged blocks there until the returned descriptor is closed.
+ * next storaged blocks while opening that file until the returned descriptor is closed.
  */
 static int cut_power_and_hold_storaged(void)
 {

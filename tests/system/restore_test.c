@@ -1,6 +1,5 @@
 /*
- * Tests for the error handling, cleanup and findings of `metastorectl restore` and `metastorectl
- * check`.
+ * Tests the error handling, cleanup and reports of `metastorectl restore` and `metastorectl check`.
  */
 #include <ctype.h>
 #include <sys/stat.h>
@@ -11,7 +10,10 @@ SYSTEM_SUITE(restore);
 
 /* ---- rejected input ---- */
 
-/* Asserts that restoring backup_path fails, prints part in its output, and creates no directory. */
+/*
+ * Asserts that restoring backup_path fails, prints a message that contains `part`, and creates no
+ * directory.
+ */
 static void expect_rejection(const char *data_dir, const char *part)
 {
     char *lower;
@@ -232,7 +234,7 @@ static bool check_reports_valid(const char *path)
     return valid;
 }
 
-/* Writes the path of the node's only snapshot file. */
+/* Stores the path of the node's only snapshot file in `path`. */
 static void find_snapshot(char path[FILES_PATH_BYTES])
 {
     char names[NAMES_MAX][256];
@@ -244,8 +246,8 @@ static void find_snapshot(char path[FILES_PATH_BYTES])
 }
 
 /*
- * Nothing is written after the snapshot, so without verification the backup would be a copy of the
- * corrupt file.
+ * No writes follow the snapshot, so the backup would be a copy of the corrupt snapshot file if the
+ * node did not verify that file.
  */
 Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
 {

@@ -78,7 +78,7 @@ static uint64_t metric(const char *name)
     return at != NULL ? strtoull(at + strlen(line), NULL, 10) : 0;
 }
 
-/* Writes the path of the node's only RocksDB state directory. */
+/* Stores the path of the node's only RocksDB state directory in `path`. */
 static void find_state(char *path, size_t path_bytes)
 {
     char names[NAMES_MAX][256];

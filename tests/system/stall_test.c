@@ -33,8 +33,8 @@ static uint64_t stall_ms(void)
 }
 
 /*
- * Asserts that another node becomes the leader within TAKE_OVER_MS after since. Returns its
- * position.
+ * Asserts that another node becomes the leader within TAKE_OVER_MS after the time `since`. Returns
+ * the new leader's position.
  */
 static size_t expect_take_over(size_t old_leader, struct ms_instant since)
 {

@@ -14,8 +14,8 @@
 SYSTEM_SUITE(start);
 
 /*
- * Asserts that starting with the extra arguments exits with status, and that the log contains
- * named.
+ * Starts the node with the extra arguments. Asserts that it exits with `status` and that its log
+ * contains the text `named`.
  */
 static void assert_rejected(int status, const char *named, const char *const *arguments)
 {

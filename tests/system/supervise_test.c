@@ -12,7 +12,7 @@
 
 SYSTEM_SUITE(supervise);
 
-/* Tests specific to the memory engine. The other suite also runs on RocksDB. */
+/* Tests specific to the memory engine. The `supervise` suite, in contrast, also runs on RocksDB. */
 SYSTEM_SUITE(supervise_by_default);
 
 /* Replaces the client, whose connection may have closed when apid died. */
@@ -111,7 +111,10 @@ Test(supervise, crash_loop_stops_the_node_with_status_3)
     node_finish(&node);
 }
 
-/* Scripts kill the pid shown in the status, and pid 0 would kill their own process group. */
+/*
+ * Scripts pass the pid shown in the status to kill(). With pid 0, a script would kill its own
+ * process group.
+ */
 Test(supervise, a_worker_that_waits_for_its_restart_is_not_shown_with_pid_0)
 {
     bool has_waited = false;
@@ -219,7 +222,10 @@ Test(supervise, no_worker_outlives_a_killed_supervisor)
     node_finish(&node);
 }
 
-/* A stopped worker cannot notice that its control socket has closed, but it must still die. */
+/*
+ * A suspended worker cannot notice that its control socket has closed, but it must still die with
+ * the supervisor.
+ */
 Test(supervise, not_even_a_stopped_worker_outlives_the_supervisor)
 {
     pid_t pid;

@@ -135,7 +135,10 @@ static int put_if(const char *value, uint64_t revision)
     return send_with("PUT", "/k", value, condition);
 }
 
-/* From the second round on, the log begins with the revision jump of the previous restore. */
+/*
+ * From the second round on, the log begins with the entry at which the previous restore made the
+ * revision jump ahead.
+ */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
     char survivor[FILES_PATH_BYTES];
@@ -175,8 +178,8 @@ static char survivor_dir[FILES_PATH_BYTES];
 static char large_value[LARGE_VALUE_BYTES + 1];
 
 /*
- * Creates a surviving member's directory whose log exceeds an engine's initial reservation. Leaves
- * the node's own data directory empty.
+ * Creates the directory of a surviving member, with a log that is larger than the space that an
+ * engine initially reserves. Leaves the node's own data directory empty.
  */
 static void leave_large_survivor(void)
 {
@@ -223,7 +226,7 @@ static void expect_whole_restore(void)
 
 Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
 {
-    /* Too small to start the replay, and too small to finish it. */
+    /* The first size is too small to start the replay, and the second is too small to finish it. */
     static const char *const too_small[] = {"size=1m", "size=16m"};
 
     if (unshare(CLONE_NEWNS) != 0 ||
@@ -283,7 +286,7 @@ static void kill_restore_at(const struct stage *stage)
     halt_fini(&halt);
 }
 
-/* Each restore starts with the files left by the previous, killed one. */
+/* Each restore starts with the files that the previous restore left behind when it was killed. */
 Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
 {
     static const struct stage stages[] = {

@@ -194,8 +194,8 @@ Test(tls, invalid_certificate_fails_startup)
 }
 
 /*
- * The certificate is renewed before its key. The reload fails, and the previous pair stays in use
- * even after apid restarts.
+ * The certificate file is replaced before the key file. The reload fails, and the previous
+ * certificate and key stay in use even after apid restarts.
  */
 Test(tls, the_last_good_pair_outlives_apid)
 {
@@ -216,7 +216,10 @@ Test(tls, the_last_good_pair_outlives_apid)
     cr_assert_eq(node_command(reload, out, sizeof(out)), 1, "%s", out);
     cr_assert_not_null(strstr(out, "key.pem: key values mismatch"), "%s", out);
     for (int i = 0; i < 2; i++) {
-        /* The second new apid inherits the pair from one that never read the files. */
+        /*
+         * After this second restart, apid inherits the certificate and key from a predecessor that
+         * never read the files itself.
+         */
         (void)admin_kill_worker(&node, "apid", SIGKILL);
         assert_served(first);
     }

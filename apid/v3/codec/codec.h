@@ -37,7 +37,7 @@ struct v3_codec {
 
     /*
      * Encodes `message` into `dst` and returns the encoded length. `capacity` must be the value
-     * that max_encoded_bytes returned.
+     * that max_encoded_bytes() returned.
      */
     size_t (*encode)(const struct v3_type *type, const void *message, uint8_t *dst,
                      size_t capacity);

@@ -53,7 +53,9 @@ static bool is_text(struct v3_span text, const char *wanted)
     return text.len_bytes == strlen(wanted) && memcmp(text.data, wanted, text.len_bytes) == 0;
 }
 
-/* Returns `name` with a leading dot in *out, which is how descriptors refer to a type. */
+/*
+ * Sets *out to `name` with a leading dot, which is the form in which descriptors refer to a type.
+ */
 static bool make_type_reference(const char *name, struct v3_arena *arena, struct v3_span *out)
 {
     const size_t name_bytes = strlen(name);
@@ -124,7 +126,7 @@ const struct v3_file *v3_file_by_name(struct v3_span name)
     return NULL;
 }
 
-/* Returns the file for the package with which `symbol` starts, or NULL. */
+/* Returns the .proto file whose package name is a prefix of `symbol`, or NULL. */
 static const struct v3_file *file_of(struct v3_span symbol)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {

@@ -79,9 +79,9 @@ void v3_number_set(const struct v3_field *field, void *value, uint64_t number);
 void *v3_field_set(const struct v3_field *field, void *message);
 
 /*
- * Returns the place for the next decoded value of a field, given the pointer `value` from
- * v3_field_set(). This is a new item for a list, the existing or a new message for a message field,
- * and `value` itself otherwise. Returns NULL if the arena is full.
+ * Returns the address at which to store the next decoded value of a field. `value` is the pointer
+ * that v3_field_set() returned. The result is a new item for a list, the nested message (created if
+ * needed) for a message field, and `value` itself otherwise. Returns NULL if the arena is full.
  */
 void *v3_value_add(struct v3_arena *arena, const struct v3_field *field, void *value);
 

@@ -3,8 +3,8 @@
 #include <stddef.h>
 
 /*
- * Exponents stop growing at this value. Any nonzero number with a larger exponent is out of range
- * or fractional.
+ * The parsed exponent is capped at this value. Any nonzero number with a larger exponent is out of
+ * range or fractional.
  */
 #define EXPONENT_MAX 1000000
 

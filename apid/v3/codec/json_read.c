@@ -76,8 +76,9 @@ static int scan_string(struct reader *reader, struct ms_json_string *out)
 }
 
 /*
- * Consumes a string and returns its decoded contents. If `copy` is not NULL, *copy is set to the
- * writable arena copy that was made to decode escapes, or to NULL if none was needed.
+ * Consumes a string and returns its decoded contents. A string with escapes is decoded into a
+ * writable copy in the arena. If `copy` is not NULL, *copy is set to that copy, or to NULL if the
+ * string has no escapes.
  */
 static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
 {

@@ -16,7 +16,7 @@ enum v3_kind {
     V3_UINT64,
     V3_UINT32,
     V3_BOOL,
-    V3_ENUM, /* This kind and all earlier kinds are numeric. */
+    V3_ENUM, /* V3_ENUM and all kinds listed before it are numeric. */
     V3_BYTES,
     V3_STRING,
     V3_SUB,

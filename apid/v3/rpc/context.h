@@ -42,7 +42,7 @@ struct v3 {
     /* Lower bound on the deadlines of all long-lived calls, or 0 if none has one. */
     struct ms_instant earliest_deadline;
     size_t renewals;  /* Number of lease renewals in progress. */
-    bool is_draining; /* Set by the owner when apid starts shutting down, which ends the streams. */
+    bool is_draining; /* Set when apid starts shutting down, so that the streams are ended. */
     struct ms_queue yielded; /* Streams that have more requests but yielded to other calls. */
     /* Calls that wait for a later event loop iteration to decompress a request. */
     struct ms_queue decompress_waiters;

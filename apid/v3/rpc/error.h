@@ -1,6 +1,6 @@
 /*
- * Errors of the etcd v3 API, each a gRPC status code and a message. Clients compare both, so every
- * error that etcd also has must match etcd exactly.
+ * Errors of the etcd v3 API, each with a gRPC status code and a message. Clients compare both, so
+ * an error that also exists in etcd must have exactly the same code and message.
  */
 #ifndef METASTORE_APID_V3_RPC_ERROR_H
 #define METASTORE_APID_V3_RPC_ERROR_H

@@ -21,10 +21,7 @@
  */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
-/*
- * A stream's requests are not processed while more than this many bytes of its responses are
- * unsent.
- */
+/* A stream's requests are not processed while its unsent responses exceed this size. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
 
 /* A stream yields to other calls after this many consecutive requests. */
@@ -171,7 +168,7 @@ static bool process_next_request(struct rpc *rpc)
 
 /*
  * Handles a call that has no request ready. Ends the call if no more requests can arrive, unless
- * the stream stays open.
+ * rpc->stays_open is set.
  */
 static void wait_or_finish(struct rpc *rpc)
 {
@@ -332,13 +329,13 @@ static void on_gone(void *memory)
 }
 
 /*
- * Handles the HTTP layer's on_sent callback. The callback may refer to earlier output, so this
- * function checks that nothing is unsent.
+ * Handles the HTTP layer's on_sent callback. More output may have been queued since the callback
+ * was scheduled, so this function checks that all output has been sent.
  */
 static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
-    /* rpc->on_sent can end the call only if a request is in progress. */
+    /* The rpc->on_sent callback can end the call only if a request is in progress. */
     const bool was_busy = rpc->is_busy;
 
     if (rpc->on_sent != NULL && rpc->pending_call == NULL &&

@@ -2,9 +2,9 @@
  * State of one etcd v3 call, from its request to its response. Services use only this interface,
  * which hides the transport, the encoding and restarts of raftd and storaged.
  *
- * A handler (services.h) serves each request. It responds (requests.h) or rejects the call, either
- * immediately or from the continuation of a store operation. When the call ends, its struct rpc is
- * freed.
+ * A handler (services.h) serves each request. The handler responds (requests.h) or rejects the
+ * call, either immediately or from the completion callback of a store operation. When the call
+ * ends, its struct rpc is freed.
  */
 #ifndef METASTORE_APID_V3_RPC_RPC_H
 #define METASTORE_APID_V3_RPC_RPC_H
@@ -40,7 +40,7 @@ struct rpc {
     void *state; /* Private state of the service. */
     /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
     void (*on_leader)(struct rpc *rpc); /* Called when the cluster gains or loses its leader. */
-    /* Called when all output is sent and no store call is pending. */
+    /* Called when all output has been sent and no store call is pending. */
     void (*on_sent)(struct rpc *rpc);
     /* Called when the current request completes or the call ends. */
     void (*on_request_end)(struct rpc *rpc);
@@ -56,8 +56,8 @@ struct rpc {
     struct v3_span requests; /* Encoded requests that have not been processed yet. */
     uint8_t *inbox;          /* Owned buffer that holds `requests` for a long-lived call. */
     /*
-     * Owned buffer into which the current request points, if that is not `inbox`. It is either an
-     * earlier inbox or a decompressed message.
+     * Owned buffer that holds the current request if `inbox` does not. The buffer is either a
+     * previous inbox or a decompressed message.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
@@ -152,8 +152,8 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 /* ---- for requests.c only ---- */
 
 /*
- * Stack record of a running rpc_process_requests(). It prevents recursion and detects that the call
- * has ended.
+ * Stack record of a running rpc_process_requests(). The record lets that function avoid recursion
+ * and detect that the call has ended.
  */
 struct rpc_frame {
     struct rpc *rpc; /* Set to NULL when the call ends. */

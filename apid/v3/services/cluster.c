@@ -101,8 +101,8 @@ static void respond_with_members(struct rpc *rpc, const struct store_result *res
 }
 
 /*
- * A node that is still starting has an empty member list, so it first waits for a linearizable
- * read.
+ * Handles MemberList. A node that is still starting has an empty member list, so it first waits for
+ * a linearizable read.
  */
 void v3_cluster_list(struct rpc *rpc)
 {
@@ -193,8 +193,8 @@ static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_s
 }
 
 /*
- * Adds a member whose ID is one above the highest existing ID, which matches its position in
- * --cluster. If two members are added concurrently, the leader rejects the second.
+ * Adds a member. Its ID is the highest existing ID plus one, which matches the new member's
+ * position in --cluster. If two members are added concurrently, the leader rejects the second.
  */
 static void add_member(struct rpc *rpc, const struct store_result *result)
 {
@@ -219,7 +219,10 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
         has_learner = has_learner || members[i].is_learner;
     }
     if (request->is_learner && has_learner) {
-        /* Matches etcd's default limit. Other APIs can add more learners. */
+        /*
+         * This limit on learners matches etcd's default. metastore's other APIs can add more
+         * learners.
+         */
         rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
         return;
     }

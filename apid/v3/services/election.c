@@ -9,8 +9,8 @@
 /* ---- Proclaim and Resign ---- */
 
 /*
- * Applies `op` to the leader's key, provided that the key still has the create revision with which
- * it was elected.
+ * Applies `op` to the election leader's key, provided that the key's create revision has not
+ * changed since the election.
  */
 static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader,
                               const struct ms_op *op, rpc_next *next)

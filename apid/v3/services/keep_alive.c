@@ -21,7 +21,7 @@ struct keepalive_stream {
     struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
     /* Set during store_propose(), which may invoke the callback before it returns. */
     bool is_proposing;
-    /* The current request is not completed yet, so the next one is not processed. */
+    /* The current request has not completed yet, so the next request must wait. */
     bool is_request_pending;
 };
 
@@ -32,7 +32,8 @@ struct renewal {
     bool is_done;
     enum v3_error error;
     uint64_t revision;
-    uint64_t ttl_s; /* 0 if the lease no longer exists, which is not an error. */
+    /* The lease's TTL, or 0 if the lease no longer exists. A missing lease is not an error. */
+    uint64_t ttl_s;
 };
 
 static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
@@ -138,7 +139,10 @@ void v3_lease_keep_alive(struct rpc *rpc)
     struct renewal *renewal;
 
     if (rpc->v3->is_draining && oldest(keepalive_stream) != NULL) {
-        /* A busy stream would otherwise never become idle, and would block the drain. */
+        /*
+         * End the stream during a drain. A busy stream would otherwise never become idle, and would
+         * block the drain.
+         */
         rpc_reject(rpc, V3_ERROR_STOPPED);
         return;
     }

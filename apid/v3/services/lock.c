@@ -1,7 +1,7 @@
 /*
  * The Lock service and the Campaign method. A candidate joins a wait queue (wait_queue.h) and
- * receives its response when it is first. Each candidate watches only its own key and its
- * predecessor, so a release wakes a single candidate.
+ * receives its response when it reaches the front. Each candidate watches only its own key and its
+ * predecessor's key, so releasing a lock wakes a single candidate.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@ struct candidate {
     struct ms_key_range key;
     /* Create revision of the candidate's key while it waits, and 0 otherwise. */
     uint64_t create_revision;
-    /* is_queued and ops hold the comparison and the operations of the transaction in progress. */
+    /* The comparison (is_queued) and the operations (ops) of the transaction in progress. */
     struct ms_compare is_queued;
     struct ms_op ops[2];
     uint8_t key_buf[];
@@ -34,7 +34,9 @@ static void enqueue(struct rpc *rpc);
 
 /* ---- leaving the queue ---- */
 
-/* State of a proposal that deletes the key of a canceled candidate. It outlives the call. */
+/*
+ * State of a proposal that deletes the key of a canceled candidate. This state outlives the call.
+ */
 struct withdrawal {
     const struct v3 *v3;
     struct store_proposal proposal;
@@ -45,7 +47,10 @@ struct withdrawal {
     uint8_t keys[];
 };
 
-/* A failure is ignored, because the key is deleted when its lease expires. */
+/*
+ * Called when the deletion of a canceled candidate's key completes. A failure is ignored, because
+ * the key is deleted when its lease expires.
+ */
 static void on_withdrawn(void *ctx, const struct store_result *result)
 {
     (void)result;
@@ -108,7 +113,7 @@ static void withdraw(const struct v3 *v3, const struct candidate *candidate)
     if (candidate->create_revision != 0) {
         propose(w, &w->txn, on_withdrawn);
     } else {
-        /* Read through the log, so that the read is ordered after the pending put. */
+        /* Send the read through the Raft log, so that it is ordered after the pending put. */
         propose(w, &w->find, on_own_key_read);
     }
 }
@@ -145,8 +150,8 @@ static void respond_acquired(struct rpc *rpc, uint64_t revision)
 }
 
 /*
- * Stores the key that the last operation of a transaction read in *out. Returns false if that
- * operation read no key.
+ * Sets *out to the key read by the last operation of a transaction. Returns false if that operation
+ * read no key.
  */
 static bool get_last_read_key(const struct ms_op_result *txn, struct ms_kv *out)
 {
@@ -168,7 +173,10 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
     struct ms_kv predecessor;
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-        /* The key was deleted, so create it again. That fails if the lease has expired. */
+        /*
+         * The candidate's key was deleted, so create it again. The put fails if the lease has
+         * expired.
+         */
         enqueue(rpc);
     } else if (!get_last_read_key(result->op, &predecessor)) {
         respond_acquired(rpc, result->op->revision);

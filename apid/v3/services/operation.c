@@ -16,8 +16,8 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Converts a maximum revision filter, where 0 means no limit. A negative maximum matches no key,
- * which is expressed by setting *lower to UINT64_MAX.
+ * Converts a maximum-revision filter, in which 0 means no limit, to an upper bound. A negative
+ * maximum matches no key, so the function then sets *lower to UINT64_MAX.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {

@@ -19,7 +19,10 @@ rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_lea
 /* Handler of the LeaseKeepAlive stream (keep_alive.c). */
 rpc_handler v3_lease_keep_alive;
 
-/* Handlers of the Lock service and of Campaign, which acquires a lock that has a value (lock.c). */
+/*
+ * Handlers of the Lock service and of Campaign (lock.c). Campaign acquires a lock and stores a
+ * value in the lock's key.
+ */
 rpc_handler v3_lock, v3_unlock, v3_election_campaign;
 
 /* Handlers of the Election service, except Campaign (election.c). */

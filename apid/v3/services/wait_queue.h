@@ -1,9 +1,9 @@
 /*
  * The wait queue of a lock or an election, and the state of a call that monitors it.
  *
- * The algorithm is the one in etcd's client library, so those clients and the services here can
- * share a lock. Each candidate creates the key NAME/LEASE, attached to its lease. The key with the
- * lowest create revision holds the lock. These keys are the only shared state.
+ * etcd's client library uses the same algorithm, so its clients can share a lock with the services
+ * here. Each candidate creates the key NAME/LEASE, attached to its lease. The key with the lowest
+ * create revision holds the lock. These keys are the only shared state.
  *
  * A call reads the queue and then watches it from the revision of that read. It reads the queue
  * again after a relevant event, or when the watch's revision has been compacted.
@@ -20,8 +20,8 @@ struct wait_queue {
     /* Reads the queue from the store, and then starts a watch or responds. */
     void (*read)(struct rpc *rpc);
     /*
-     * Handles a watch event, and returns false if the queue must be read again. It must not end the
-     * call. If the callback is NULL, every event causes a new read.
+     * Handles a watch event, and returns false if the queue must be read again. The callback must
+     * not end the call. If the callback is NULL, every event causes a new read.
      */
     bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
     /* ---- private to wait_queue.c ---- */

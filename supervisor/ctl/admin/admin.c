@@ -92,8 +92,8 @@ out:
 }
 
 /*
- * Returns the pid of the supervisor at the other end of fd, or 0 if it is in a PID namespace that
- * is not visible.
+ * Returns the pid of the supervisor at the other end of fd, or 0 if the supervisor is in a PID
+ * namespace that this process cannot see.
  */
 static pid_t node_pid(int fd)
 {

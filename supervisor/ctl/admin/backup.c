@@ -178,7 +178,10 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     json_t *info = NULL;
     char line[64];
     int rc =
-        /* Fail before the node takes a snapshot. */
+        /*
+         * Check for an existing file first, so that the command fails before the node takes a
+         * snapshot.
+         */
         backup_file_check_absent(arguments->operands[0], err);
 
     if (rc != MS_OK) {

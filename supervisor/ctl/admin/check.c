@@ -55,7 +55,10 @@ static const char *state_name(uint32_t state)
     return "CORRUPT";
 }
 
-/* Appends item to array and takes its reference. A NULL item marks the output as incomplete. */
+/*
+ * Appends the item to the array and takes over the caller's reference to the item. A NULL item
+ * marks the output as incomplete.
+ */
 static void add(struct check *check, json_t *array, json_t *item)
 {
     check->incomplete = json_array_append_new(array, item) != 0 || check->incomplete;
@@ -235,8 +238,8 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
     }
     free(entries);
     return rc == MS_OK && node_count == 0
-               ? ms_err_set(err, MS_ENOENT, 0, "%s is not a data dir and does not contain one",
-                            path)
+               ? ms_err_set(err, MS_ENOENT, 0,
+                            "%s is not a data directory and does not contain one", path)
                : rc;
 }
 

@@ -10,7 +10,7 @@
 #include "common/dir.h"
 #include "common/file.h"
 
-/* Changes the owner of one file or directory, and returns it open in *out_fd. */
+/* Changes the owner of one file or directory, and returns an open descriptor for it in *out_fd. */
 static int chown_one(int dir_fd, const char *name, const struct stat *owner, int *out_fd,
                      struct ms_err *err)
 {

@@ -11,12 +11,13 @@
 #include "common/err.h"
 
 /*
- * Durably sets the user and group of path, and of everything below it, to those of owner. The first
- * present_bytes bytes of path name a directory that existed before. The directories between that
- * one and path are changed too.
+ * Durably gives `path` and everything below it the user and group found in `owner`. The first
+ * present_bytes bytes of `path` are the name of a directory that already existed. The directories
+ * between that directory and `path` are changed too.
  *
  * Symbolic links are not followed, because other users may have write access to the existing
- * directory. Does nothing unless the caller is root and owner is not. Returns MS_EIO on failure.
+ * directory. Does nothing unless the caller is root and the new owner is not root. Returns MS_EIO
+ * on failure.
  */
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                    struct ms_err *err);

@@ -1,9 +1,9 @@
 /*
  * The command `metastorectl restore`.
  *
- * The data directory is built under a temporary name next to its final location, while holding the
- * same lock that a node would hold. It is renamed once it is complete and durable. The offline
- * helper (see offline.h) writes the storage files.
+ * The command builds the data directory under a temporary name next to its final location, and
+ * holds the same lock that a node would hold. The directory is renamed once it is complete and
+ * durable. The offline helper (see offline.h) writes the storage files.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -51,8 +51,9 @@ struct restore {
     struct ms_offline_response event;
     char work_dir[MS_CONFIG_PATH_BYTES]; /* Temporary directory in which the node is built. */
     char parent[MS_CONFIG_PATH_BYTES];   /* Absolute path of --data-dir. */
-    size_t present_bytes; /* Length of the prefix of parent that existed before the restore. */
-    struct stat owner;    /* The new data directory gets this user and group. */
+    /* Length of the leading part of the `parent` path that existed before the restore. */
+    size_t present_bytes;
+    struct stat owner; /* The new data directory gets this user and group. */
 };
 
 /* ---- configuration and target directory ------------------------------------------------------ */
@@ -115,10 +116,10 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
 #else
     bool wanted = config->storage == MS_STORAGE_ROCKSDB || config->raft_log == MS_RAFT_LOG_ROCKSDB;
 
-    return wanted
-               ? ms_err_set(err, MS_EUNAVAILABLE, 0,
-                            "--storage or --raft-log rocksdb: this build does not include RocksDB")
-               : MS_OK;
+    return wanted ? ms_err_set(err, MS_EUNAVAILABLE, 0,
+                               "cannot use --storage rocksdb or --raft-log rocksdb: this build "
+                               "does not include RocksDB")
+                  : MS_OK;
 #endif
 }
 
@@ -132,9 +133,9 @@ static int check_empty(const char *node_dir, struct ms_err *err)
         return MS_OK;
     }
     if (ms_dir_next(&dir)) {
-        rc =
-            ms_err_set(err, MS_EEXIST, 0,
-                       "%s exists and is not empty; restore only creates a new data dir", node_dir);
+        rc = ms_err_set(err, MS_EEXIST, 0,
+                        "%s exists and is not empty; restore can only create a new data directory",
+                        node_dir);
     }
     return ms_dir_close(&dir, rc, node_dir, err);
 }
@@ -170,7 +171,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     }
     (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
                    parent_bytes > 0 ? parent_bytes : 1, node_dir);
-    /* Find the nearest existing ancestor. It is not removed if the restore fails. */
+    /* Find the nearest existing ancestor directory, which must be kept if the restore fails. */
     restore->present_bytes = strlen(restore->parent);
     while (restore->present_bytes > 1) {
         char path[MS_CONFIG_PATH_BYTES];
@@ -222,9 +223,9 @@ static int run_request(void *ctx, const struct ms_offline_request *request, int 
 }
 
 /*
- * Warns if the clock is earlier than the modification time of the source or of this executable. New
- * revisions are derived from the time of the restore, so a slow clock can cause revisions to be
- * reused.
+ * Warns if the current time is earlier than the modification time of the restore source or of this
+ * executable. New revisions are derived from the time of the restore, so a clock that is behind can
+ * cause revisions to be reused.
  */
 static void warn_if_clock_behind(const struct source *source)
 {
@@ -239,7 +240,7 @@ static void warn_if_clock_behind(const struct source *source)
     }
 }
 
-/* Selects the source and verifies all of it, before anything is created. */
+/* Selects the source and verifies all its contents before anything is created. */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
@@ -351,7 +352,8 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
         rc = rename_into_place(restore, err);
     }
     if (rc != MS_OK) {
-        offline_stop(&restore->offline); /* The helper may still be writing. */
+        /* Stop the offline helper first, because it may still be writing. */
+        offline_stop(&restore->offline);
         restore->offline.pid = 0;
         (void)remove_tree(restore->work_dir);
         remove_parents(restore);
@@ -360,7 +362,7 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-/* Explains that the restore included log entries that were not known to be committed. */
+/* Prints a note that the restore included log entries that were not known to be committed. */
 static int print_recovered_entries(const struct restore *restore)
 {
     const struct ms_offline_response *info = &restore->source.info;

@@ -13,7 +13,7 @@
 #include "common/file.h"
 #include "supervisor/datadir/datadir.h"
 
-/* Creates an unlinked temporary file in dir, which is deleted when it is closed. */
+/* Creates a temporary file in dir. The file is unlinked, so it disappears when it is closed. */
 static int open_scratch(const char *dir, int *out, struct ms_err *err)
 {
     char path[PATH_MAX];
@@ -103,8 +103,8 @@ static bool is_more_up_to_date(const struct source *source, const struct source 
 }
 
 /*
- * Keeps the more up-to-date of *next and *best in *best, and closes the other. best->fd is -1
- * before the first call.
+ * Compares the sources *next and *best, stores the more up-to-date source in *best, and closes the
+ * other. best->fd is -1 before the first call.
  */
 static int compare(struct source *next, struct source *best, struct ms_err *err)
 {

@@ -32,8 +32,8 @@ struct restore_source_env {
 };
 
 /*
- * Opens the most up-to-date of count sources, where count is at least 1. If there are several,
- * prints the last index of each to standard error and skips corrupt ones.
+ * Opens the most up-to-date of the given sources. `count` must be at least 1. If there are several
+ * sources, prints each source's last index to standard error and skips corrupt sources.
  *
  * Returns MS_EINVAL if the sources belong to different clusters or if a name is not a valid source,
  * and MS_EBUSY if a node is running on a source directory. Other errors come from the offline

@@ -11,7 +11,7 @@
 static int add_positional(struct arguments *arguments, char *arg, struct ms_err *err)
 {
     if (arguments->positional_count == ARGUMENTS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d arguments", ARGUMENTS_MAX);
+        return ms_err_set(err, MS_EUSAGE, 0, "too many arguments (maximum %d)", ARGUMENTS_MAX);
     }
     arguments->positional[arguments->positional_count++] = arg;
     return MS_OK;

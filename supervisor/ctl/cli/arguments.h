@@ -54,8 +54,8 @@ struct arguments {
 int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err);
 
 /*
- * Fills in option values from the environment and the defaults, and validates options and operands
- * against syntax, which is borrowed. On MS_EUSAGE, the message names the invalid option or
+ * Fills in option values from the environment and the defaults, and validates the options and
+ * operands against `syntax` (borrowed). On MS_EUSAGE, the message names the invalid option or
  * variable.
  */
 int arguments_bind(struct arguments *arguments, const struct syntax *syntax, struct ms_err *err);
@@ -64,8 +64,8 @@ int arguments_bind(struct arguments *arguments, const struct syntax *syntax, str
 bool arguments_has(const struct arguments *arguments, enum option_id id);
 
 /*
- * Returns MS_EUSAGE if any option in the set options was given on the command line. The message
- * states that the option cannot be used with `what`.
+ * Returns MS_EUSAGE if any option in the bit set `options` was given on the command line. The
+ * message states that the option cannot be used with `what`.
  */
 int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
                      struct ms_err *err);

@@ -15,7 +15,10 @@
 #include "common/file.h"
 #include "supervisor/ctl/cli/exits.h"
 
-/* Uses a memfd instead of a pipe, so that writing the input never blocks on the child. */
+/*
+ * Sets up the child's standard input. Uses a memfd instead of a pipe, so that writing the input
+ * never has to wait for the child.
+ */
 static bool set_input(const struct child_options *options)
 {
     const int fd = memfd_create("value", MFD_CLOEXEC);
@@ -60,7 +63,10 @@ int child_start(struct child *child, const struct child_options *options, struct
     const pid_t parent = getpid();
     pid_t pid;
 
-    /* If SIGCHLD were inherited as ignored, the child's exit status would be discarded. */
+    /*
+     * Restore the default SIGCHLD action. If this process inherited SIGCHLD as ignored, the kernel
+     * would discard the child's exit status.
+     */
     (void)signal(SIGCHLD, SIG_DFL);
     pid = fork();
     if (pid < 0) {

@@ -13,7 +13,10 @@
 
 struct child_options {
     char *const *argv;
-    /* event, key and revision are exported as METASTORECTL_* environment variables. */
+    /*
+     * The event, key and revision fields are exported to the child as METASTORECTL_* environment
+     * variables.
+     */
     const char *event;
     const char *key;
     uint64_t revision;
@@ -38,14 +41,14 @@ struct child {
 int child_start(struct child *child, const struct child_options *options, struct ms_err *err);
 
 /*
- * Sends a signal to the child, or to its process group if it has its own. The child must not have
- * been reaped.
+ * Sends a signal to the child, or to the whole process group if the child has its own group. The
+ * child must not have been reaped.
  */
 void child_signal(const struct child *child, int number);
 
 /*
- * Returns true if the child has exited. Does not reap it, so that its process group can still be
- * signaled.
+ * Returns true if the child has exited. Does not reap the child, so that its process group can
+ * still be signaled.
  */
 bool child_has_exited(const struct child *child);
 

@@ -1,6 +1,7 @@
 /*
  * Finds the default node, which is used when no endpoint or socket is given. A node that runs with
- * default settings in the working directory is preferred over the installed service.
+ * default settings in the working directory takes precedence over the node installed as a system
+ * service.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 #define METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
@@ -11,7 +12,8 @@
 #define LOCAL_ENDPOINTS_BYTES 512
 
 /*
- * Returns the admin socket path from --socket or the environment, or else that of the default node.
+ * Returns the admin socket path given by --socket or the environment, or else the default node's
+ * socket path.
  */
 const char *local_socket(const struct arguments *arguments);
 

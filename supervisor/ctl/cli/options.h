@@ -70,14 +70,17 @@ _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 /* Options listed in the general help instead of under a command. */
 #define OPTIONS_GENERAL (OPTIONS_DATA | OPTION(SOCKET) | OPTION(HELP) | OPTION(VERSION))
 
-/* Upper limit for durations. The value in nanoseconds still fits in 63 bits. */
+/* Upper limit for durations in seconds, chosen so that the value in nanoseconds fits in 63 bits. */
 #define OPTION_SECONDS_MAX UINT64_C(9000000000)
 
 struct option_row {
     const char *flag; /* Long name, including the leading dashes. */
     /* Placeholder for the value. "" means no value, and "a|b" lists the choices. */
     const char *metavar;
-    /* If NULL, the option is not listed and appears only in its command's usage. */
+    /*
+     * Help text. If NULL, the option is omitted from the option lists and appears only in its
+     * command's usage line.
+     */
     const char *help;
     char letter;               /* Short option letter, or 0. */
     const char *variable;      /* Environment variable that supplies the value, or NULL. */

@@ -18,7 +18,10 @@ static int redirect(int fd, bool with_child)
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    /* A blocked signal is queued even if it is ignored, so blocking SIGHUP would defeat nohup. */
+    /*
+     * Leave SIGHUP alone if it is ignored. A blocked signal is queued even if it is ignored, so
+     * blocking SIGHUP would defeat nohup.
+     */
     if (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN) {
         (void)sigaddset(&set, SIGHUP);
     }
@@ -36,7 +39,10 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
     }
-    /* Exceeding the file size limit then fails the write, like a full disk. */
+    /*
+     * Ignore SIGXFSZ, so that exceeding the file size limit causes a write error, just as a full
+     * disk does.
+     */
     (void)signal(SIGXFSZ, SIG_IGN);
     (void)signal(SIGPIPE, SIG_IGN);
     *out_fd = fd;

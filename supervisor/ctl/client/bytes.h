@@ -27,8 +27,9 @@ struct buffer {
     size_t limit_bytes; /* Maximum number of unconsumed bytes. */
     char *data;
     size_t capacity_bytes;
-    size_t end;      /* Offsets into data satisfy taken <= searched <= end. */
-    size_t searched; /* There is no newline between taken and this offset. */
+    size_t end; /* Offsets into data satisfy taken <= searched <= end. */
+    /* The bytes between `taken` and this offset are known to contain no newline. */
+    size_t searched;
     size_t taken;
 };
 

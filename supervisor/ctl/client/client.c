@@ -14,7 +14,8 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * Timeout per endpoint in the first round, if there are several endpoints. It doubles each round.
+ * Timeout per endpoint in the first round of attempts, used if there are several endpoints. The
+ * timeout doubles with each round.
  */
 #define FIRST_ATTEMPT_MS 1000
 
@@ -90,7 +91,8 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     const char *port = is_http || is_https || has_port(host, host_bytes) ? "" : ":" MS_DEFAULT_PORT;
 
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0, "more than %d endpoints", MS_STATUS_MEMBERS_MAX);
+        return ms_err_set(err, MS_EUSAGE, 0, "too many endpoints (maximum %d)",
+                          MS_STATUS_MEMBERS_MAX);
     }
     if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
         snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s%s",
@@ -286,8 +288,8 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /*
-         * Do not start a round just before the deadline. Its timeouts would replace the more useful
-         * errors of this round.
+         * Do not start another round of attempts just before the deadline. That round would only
+         * time out, and its errors would replace the more useful errors of this round.
          */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {

@@ -21,7 +21,10 @@
 
 #define CLIENT_NEVER ((struct ms_instant){.ns = UINT64_MAX})
 
-/* The strings are borrowed for the lifetime of the client, except endpoints, which is copied. */
+/*
+ * Client options. The client copies the `endpoints` string and borrows all other strings for its
+ * lifetime.
+ */
 struct client_options {
     const char *endpoints; /* Comma-separated list of [http[s]://]HOST[:PORT]. */
     struct http_client_tls tls;
@@ -46,7 +49,7 @@ struct client {
     size_t current;
     /* True if the current endpoint has served a request that needs a leader. */
     bool endpoint_verified;
-    /* False until some node was reached. While false, a call tries each endpoint only once. */
+    /* True once any node has been reached. Until then, a call tries each endpoint only once. */
     bool has_reached_node;
     char *authorization; /* The Authorization header, set after a login. */
     struct http_client *http;
@@ -62,8 +65,9 @@ int client_init(struct client *client, const struct client_options *options, str
 void client_fini(struct client *client);
 
 /*
- * Sends request to /v3/<path>, with failover. Takes the reference to request, and returns MS_ENOMEM
- * if request is NULL. On MS_OK, the caller owns *response. response may be NULL, but err may not.
+ * Sends a request to /v3/<path>, with failover. Takes ownership of `request`, and returns MS_ENOMEM
+ * if it is NULL. On MS_OK, the caller owns *response. The `response` argument may be NULL, but
+ * `err` must not be.
  *
  *   MS_EUNAVAILABLE  No node responded. A CLIENT_ONCE request was not applied.
  *   MS_ETIMEDOUT     Only for CLIENT_ONCE: the write may have been applied, or still may be.
@@ -74,8 +78,8 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
                 json_t **response, struct ms_err *err);
 
 /*
- * Selects an endpoint that can serve a linearizable read, and logs in again if necessary. Errors
- * are those of client_call().
+ * Selects an endpoint that can serve a linearizable read, and logs in again if necessary. Returns
+ * the same errors as client_call().
  */
 int client_find_node(struct client *client, struct ms_err *err);
 

@@ -101,7 +101,7 @@ int http_client_create(const struct http_client_tls *tls, struct http_client **o
 
 static void abandon(struct http_client *http)
 {
-    /* Fails only if the handles were never created. */
+    /* This call fails only if the libcurl handles were never created. */
     (void)http->curl.multi_remove_handle(http->multi, http->easy);
     http->curl.slist_free_all(http->headers);
     http->headers = NULL;

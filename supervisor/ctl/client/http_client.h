@@ -1,9 +1,9 @@
 /*
  * HTTP(S) client that sends one POST request at a time over persistent connections.
  *
- * A request is sent at most once, and http_client_was_sent() reports whether it was. I/O happens
- * only inside http_client_receive(), so a slow caller applies backpressure to the server and no
- * queue builds up.
+ * A request is sent at most once, and http_client_was_sent() reports whether it may have been sent.
+ * I/O happens only inside http_client_receive(), so a slow caller applies backpressure to the
+ * server and no queue builds up.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H
@@ -23,7 +23,7 @@ struct http_client_tls {
     const char *key;
 };
 
-/* A request. http_client_begin() copies all of it. */
+/* An HTTP request. http_client_begin() copies all its fields. */
 struct http_client_request {
     const char *url;
     const char *const *headers; /* NULL-terminated. */

@@ -43,7 +43,10 @@ static int extend(struct client_lease *lease, struct client *client, const char 
 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    /* Find a working node first, so that the search does not use up the lease's time. */
+    /*
+     * Find a working node first, so that the time spent searching does not count against the
+     * lease's TTL.
+     */
     int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
 
     if (rc != MS_OK) {

@@ -2,7 +2,8 @@
  * Client-side view of a lease.
  *
  * The TTL is counted from just before the grant or renewal request was sent. The lease therefore
- * never expires later on the client than in the cluster. Errors are those of client_call().
+ * never expires later on the client than in the cluster. The functions return the same errors as
+ * client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
@@ -12,23 +13,27 @@
 struct client_lease {
     uint64_t id;
     uint64_t ttl_s;
-    struct ms_instant renew_at; /* When a quarter of the TTL has elapsed. */
-    /* When three quarters have elapsed. The last quarter is left for stopping the work. */
+    /* Time to renew the lease, when a quarter of the TTL has elapsed. */
+    struct ms_instant renew_at;
+    /*
+     * Time to give up on the lease, when three quarters of the TTL have elapsed. The last quarter
+     * is left for stopping the work that depends on the lease.
+     */
     struct ms_instant give_up_at;
     struct ms_instant expires_at;
 };
 
 /*
- * Grants the lease with lease->ttl_s, which the cluster may increase, or renews the lease if it
- * exists. If the id is 0, a random id is generated. A client-chosen id makes the request safe to
- * retry.
+ * Grants the lease, or renews it if it already exists. The requested TTL is lease->ttl_s, and the
+ * cluster may increase it. If the id is 0, a random id is generated. Choosing the id on the client
+ * makes the request safe to retry.
  */
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* Renews the lease. Only lease->id must be set. Returns MS_ENOENT if the lease no longer exists. */
 int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err);
 
-/* Revokes the lease. Succeeds also if the lease no longer exists. */
+/* Revokes the lease. Succeeds even if the lease no longer exists. */
 int client_lease_revoke(const struct client_lease *lease, struct client *client,
                         struct ms_err *err);
 

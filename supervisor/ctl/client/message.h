@@ -2,9 +2,9 @@
  * Builds requests and parses responses of etcd's v3 JSON API. The functions do no I/O and treat
  * responses as untrusted.
  *
- * Builders return a new reference, or NULL if out of memory. They take over the references passed
- * to them and accept NULL. A request can therefore be built in one expression and checked once,
- * when it is sent.
+ * Builders return a new reference, or NULL if out of memory. They take ownership of their JSON
+ * arguments, which may be NULL. A request can therefore be built in one expression and checked
+ * once, when it is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
@@ -22,7 +22,7 @@ json_t *message_bytes(struct bytes bytes);
 /* Returns number as a JSON integer. */
 json_t *message_number(uint64_t number);
 
-/* Sets the member name of object to value, and returns object. */
+/* Sets the member `name` of a JSON object to `value`, and returns the object. */
 json_t *message_with(json_t *object, const char *name, json_t *value);
 
 /* Returns a request for a single key. */
@@ -35,8 +35,8 @@ json_t *message_prefix(struct bytes prefix);
 json_t *message_put(struct bytes key, struct bytes value, uint64_t lease);
 
 /*
- * Returns a transaction condition that is true if key was last modified at revision. With revision
- * 0, it is true if key does not exist.
+ * Returns a transaction condition that is true if the key was last modified at the given revision.
+ * If the revision is 0, the condition is true if the key does not exist.
  */
 json_t *message_compare_revision(struct bytes key, uint64_t revision);
 
@@ -73,8 +73,8 @@ bool message_is(const json_t *object, const char *name);
 uint64_t message_revision(const json_t *response);
 
 /*
- * Returns the result of the transaction operation at position, as a borrowed reference. Returns
- * NULL if there is no result of that kind.
+ * Returns the result of the transaction operation at the given position, as a borrowed reference.
+ * Returns NULL if that position holds no result of the requested kind.
  */
 const json_t *message_txn_result(const json_t *response, size_t position, const char *kind);
 

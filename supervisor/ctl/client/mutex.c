@@ -59,8 +59,8 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
 }
 
 /*
- * Reads this contender's key and its predecessor in the queue. Then watches the predecessor, or the
- * own key if there is no predecessor.
+ * Reads this contender's key and the key before it in the wait queue. Then watches that preceding
+ * key or, if there is none, the contender's own key.
  */
 static int find_position(struct client_mutex *mutex, struct ms_err *err)
 {

@@ -17,18 +17,22 @@
 struct client_mutex {
     struct client *client;
     const char *prefix;        /* "NAME/". Borrowed. */
-    struct client_lease lease; /* The lease attached to key. */
+    struct client_lease lease; /* The lease attached to this contender's key. */
 
     char *key;
-    uint64_t revision; /* Create revision of key. It increases with each new holder. */
+    /*
+     * Create revision of this contender's key. Each new holder has a higher revision than the
+     * previous holder.
+     */
+    uint64_t revision;
     bool is_holder;
     bool position_known; /* If false, the wait queue must be read again. */
     struct client_watcher watcher;
 };
 
 /*
- * Grants the lease and creates the key, which joins the wait queue. The caller must call
- * client_mutex_release() afterwards, even on error. Errors are those of client_call().
+ * Grants the lease and joins the wait queue by creating the key. The caller must call
+ * client_mutex_release() afterwards, even on error. Returns the same errors as client_call().
  */
 int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
 
@@ -43,7 +47,7 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
 int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struct ms_err *err);
 
 /*
- * Revokes the lease, which leaves the wait queue, and frees the mutex's memory. After an error, the
+ * Leaves the wait queue by revoking the lease, and frees the mutex's memory. After an error, the
  * key remains until the lease expires.
  */
 int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);

@@ -1,6 +1,6 @@
 /*
- * A record is one version of a key. This module converts records from the API's format and to and
- * from the user-facing format. It does no I/O and treats all input as untrusted.
+ * A record is one version of a key. This module decodes records from API responses, and reads and
+ * writes them in the user-facing format. The module does no I/O and treats all input as untrusted.
  *
  * In -o json output and in exports, a record is one JSON object:
  *
@@ -19,7 +19,10 @@
 #include "common/err.h"
 #include "supervisor/ctl/client/bytes.h"
 
-/* Owns key and value. Each is followed by a NUL byte that is not counted in its length. */
+/*
+ * A record owns its key and value. Each is followed by a NUL byte that is not counted in its
+ * length.
+ */
 struct record {
     struct bytes key;
     struct bytes value;

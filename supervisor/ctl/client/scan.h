@@ -18,8 +18,8 @@ struct page {
 };
 
 /*
- * Sends one range request and replaces *page with the result. Takes the reference to request.
- * Errors are those of client_call().
+ * Sends one range request and replaces *page with the result. Takes ownership of `request`. Returns
+ * the same errors as client_call().
  */
 int scan_page(struct client *client, json_t *request, struct page *page, struct ms_err *err);
 
@@ -29,11 +29,11 @@ struct scan {
     struct page page;
     size_t position;    /* Index of the next record in page. */
     uint64_t page_keys; /* Key limit for the next page. */
-    uint64_t revision;  /* revision and total are valid after the first scan_next(). */
+    uint64_t revision;  /* The revision and total fields are valid after the first scan_next(). */
     uint64_t total;
 };
 
-/* Initializes a scan and takes the reference to request, which must be a range request. */
+/* Initializes a scan. Takes ownership of `request`, which must be a range request. */
 void scan_init(struct scan *scan, struct client *client, json_t *request);
 
 /* Frees the scan's request and current page. */
@@ -41,7 +41,7 @@ void scan_fini(struct scan *scan);
 
 /*
  * Sets *out to the next record, or to NULL after the last key. The record is valid until the next
- * call. Errors are those of client_call().
+ * call. Returns the same errors as client_call().
  */
 int scan_next(struct scan *scan, const struct record **out, struct ms_err *err);
 

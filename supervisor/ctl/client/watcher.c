@@ -10,7 +10,10 @@
 
 #define IDLE_MS_MAX 5000
 
-/* Limit on consecutive watches that fail immediately although the nodes serve reads. */
+/*
+ * Maximum number of consecutive attempts to open a watch that may fail immediately while the nodes
+ * still serve reads.
+ */
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
 

@@ -12,7 +12,10 @@
 #include "supervisor/ctl/client/record.h"
 
 struct client_watcher {
-    /* Result of the last client_watcher_next(). It always holds complete revisions. */
+    /*
+     * Result of the last client_watcher_next(). The changes of one revision are never split across
+     * results.
+     */
     struct records changes;
     uint64_t next_revision;    /* All changes before this revision have been delivered. */
     uint64_t compact_revision; /* After MS_ECOMPACTED, the oldest available revision. */
@@ -29,8 +32,9 @@ struct client_watcher {
 };
 
 /*
- * Initializes a watcher and takes the reference to keys, which comes from message_key() or
- * message_prefix(). The watch starts at revision, or at the next change if revision is 0.
+ * Initializes a watcher. Takes ownership of `keys`, a request built by message_key() or
+ * message_prefix(). The watch starts at the given revision, or at the next change if the revision
+ * is 0.
  */
 void client_watcher_init(struct client_watcher *watcher, struct client *client, json_t *keys,
                          uint64_t revision);

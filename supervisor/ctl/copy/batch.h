@@ -1,6 +1,6 @@
 /*
- * Groups many writes into few transactions, preserving their order. Errors are those of
- * client_call().
+ * Groups many writes into few transactions, preserving their order. The functions return the same
+ * errors as client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
 #define METASTORE_SUPERVISOR_CTL_COPY_BATCH_H
@@ -18,8 +18,9 @@ struct batch {
 };
 
 /*
- * Adds changes, which must have distinct keys, and flushes pending operations first if necessary.
- * The changes go into one transaction unless they exceed its count or size limit.
+ * Adds changes to the batch, first flushing the pending operations if necessary. The changes must
+ * have distinct keys. They go into a single transaction unless they exceed the transaction limits
+ * on count or size.
  */
 int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err);
 

@@ -18,15 +18,15 @@ struct lease_mirror {
 
 /*
  * Ensures that the lease exists in the target. Does nothing if id is 0. *ttl_s is the lease's TTL.
- * If ttl_s is NULL, the TTL is read from the source. Errors are those of client_call().
+ * If ttl_s is NULL, the TTL is read from the source. Returns the same errors as client_call().
  */
 int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,
                         struct ms_err *err);
 
 /*
- * Renews the leases that are due, and returns quickly if none is. A lease that no longer exists in
- * the source is renewed one last time. Returns MS_ENOENT if a lease has expired in the target,
- * which deleted its keys.
+ * Renews the leases that are due, and returns quickly if none is due. A lease that no longer exists
+ * in the source is renewed one last time. Returns MS_ENOENT if a lease has expired in the target,
+ * which means that its keys were deleted there.
  */
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err);
 

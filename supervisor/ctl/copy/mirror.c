@@ -2,7 +2,7 @@
  * The command `metastorectl import --from`. Makes the target equal to a live source store and keeps
  * it in sync. The source is never modified. There are three phases:
  *
- *   copy    Scans both stores, the source at a fixed revision, and writes the differences.
+ *   copy    Scans both stores (the source at a fixed revision) and writes the differences.
  *   follow  Applies the source's later changes. Prints "equal" whenever it has caught up.
  *   verify  After a stop signal, scans both stores again and compares them without writing.
  *
@@ -32,7 +32,8 @@
 #define DIFFERENCES_NAMED_MAX 10
 
 struct mirror {
-    struct command_context *ctx; /* Its client is connected to the target. */
+    /* Command context, whose client is connected to the target store. */
+    struct command_context *ctx;
     struct client source;
     struct bytes prefix;
     struct batch batch;
@@ -118,8 +119,8 @@ static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
 }
 
 /*
- * Compares the target with the source at mirror->revision. If that is 0, uses the source's current
- * revision and stores it in mirror->revision.
+ * Compares the target with the source at mirror->revision. If mirror->revision is 0, it is first
+ * set to the source's current revision.
  */
 static int compare(struct mirror *mirror, const char *what, difference_fn *on_difference,
                    struct ms_err *err)
@@ -208,10 +209,10 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target has caught up. An idle watch does not prove this, and the source's
- * revision also advances for keys outside the prefix. Instead, no put is outstanding if the source
- * has no key newer than mirror->revision. No delete is then outstanding if both stores have the
- * same number of keys.
+ * Prints "equal" if the target has caught up. An idle watch does not prove that, and comparing
+ * revisions does not work because the source's revision also advances for keys outside the prefix.
+ * Two checks are used instead. If the source has no key newer than mirror->revision, no put is
+ * outstanding. If both stores also have the same number of keys, no delete is outstanding.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -278,7 +279,10 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
         if (watcher->changes.count > 0) {
             last_change = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(last_change, timeout_ms))) {
-            /* The watch has gone idle. The verify phase reports any differences. */
+            /*
+             * The watch has gone idle, so stop waiting. The verify phase reports any remaining
+             * differences.
+             */
             mirror->revision = now.revision;
         }
     }

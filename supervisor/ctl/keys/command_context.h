@@ -11,7 +11,8 @@
 #include "supervisor/ctl/keys/output.h"
 
 /*
- * Size limit for a value, a transaction or one line of an import. It exceeds what any node accepts.
+ * Size limit for a value, a transaction or one line of an import. The limit is higher than the
+ * request size limit of any node.
  */
 #define COMMAND_INPUT_BYTES_MAX ((size_t)128 << 20)
 
@@ -47,8 +48,8 @@ int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *
 
 /*
  * Executes one write operation in a transaction, guarded by --if-revision or --if-absent on the
- * first operand. Takes the reference to operation. Returns MS_EBUSY if the condition is false, or
- * an error from client_call(). The caller must release *response in all cases.
+ * first operand. Takes ownership of `operation`. Returns MS_EBUSY if the condition is false, or an
+ * error from client_call(). The caller must release *response in all cases.
  */
 int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
                           struct ms_err *err);

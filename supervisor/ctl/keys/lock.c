@@ -2,8 +2,9 @@
  * The commands `metastorectl lock` and `metastorectl elect`. An election is a lock whose key has a
  * value.
  *
- * A program that runs under a lock is stopped before another client can acquire the lock. It gets
- * SIGTERM when the lease cannot be renewed, and SIGKILL when the lease may have expired.
+ * A program that runs under a lock is stopped before another client can acquire the lock. The
+ * program gets SIGTERM when the lease cannot be renewed, and SIGKILL when the lease may have
+ * expired.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -209,7 +210,7 @@ static int with_prefix(struct command_context *ctx, queue_fn *run, struct ms_err
     int rc;
 
     if (name[0] == '\0') {
-        return ms_err_set(err, MS_EUSAGE, 0, "the name is empty");
+        return ms_err_set(err, MS_EUSAGE, 0, "the lock or election name is empty");
     }
     if (asprintf(&prefix, "%s/", name) < 0) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
@@ -234,7 +235,8 @@ int ctl_elect(struct command_context *ctx, struct ms_err *err)
         return rc == MS_OK ? with_prefix(ctx, contend, err) : rc;
     }
     if (arguments->program != NULL || (arguments->given & (OPTION(TTL) | OPTION(WAIT))) != 0) {
-        return ms_err_set(err, MS_EUSAGE, 0, "campaigning requires a VALUE");
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "campaigning in an election requires a VALUE argument");
     }
     return with_prefix(ctx, observe, err);
 }

@@ -30,12 +30,14 @@ struct output {
 /* Initializes output, and enables colors if standard output is a terminal that allows them. */
 void output_init(struct output *output, enum output_format format);
 
-/* Prints value as one line of JSON, regardless of the format. Takes the reference to value. */
+/*
+ * Prints `value` as one line of JSON, regardless of the output format. Takes ownership of `value`.
+ */
 void output_json(struct output *output, json_t *value);
 
 /*
  * Prints a JSON object whose members are integers or printable strings. The raw format prints only
- * the first member's value. Takes the reference to fields.
+ * the first member's value. Takes ownership of `fields`.
  */
 void output_fields(struct output *output, json_t *fields);
 

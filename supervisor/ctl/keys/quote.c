@@ -93,8 +93,8 @@ size_t quote_print(FILE *out, struct bytes bytes)
 }
 
 /*
- * Decodes the escape that follows a backslash. Returns the position after it, or NULL if it is
- * invalid.
+ * Decodes the escape sequence that follows a backslash. Returns the position after the sequence, or
+ * NULL if the sequence is invalid.
  */
 static const char *unescape(const char *at, const char *end, char *dst)
 {

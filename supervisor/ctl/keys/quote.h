@@ -14,12 +14,15 @@
 #include "supervisor/ctl/client/bytes.h"
 
 /*
- * Prints bytes to out, quoted if necessary, and returns the display width in columns according to
- * LC_CTYPE. If out is NULL, only computes the width.
+ * Prints the byte string to `out`, quoted if necessary, and returns the display width in columns
+ * according to LC_CTYPE. If `out` is NULL, only computes the width.
  */
 size_t quote_print(FILE *out, struct bytes bytes);
 
-/* Returns true if bytes is valid UTF-8 with no control characters other than tab and newline. */
+/*
+ * Returns true if the byte string is valid UTF-8 with no control characters other than tab and
+ * newline.
+ */
 bool quote_is_text(struct bytes bytes);
 
 /*

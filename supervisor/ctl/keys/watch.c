@@ -27,8 +27,8 @@ static int run_program(struct command_context *ctx, const struct record *change,
     int rc;
 
     /*
-     * An environment variable would truncate the key at the NUL byte, so it could be mistaken for
-     * another key.
+     * Check for a NUL byte in the key. An environment variable would truncate the key there, and
+     * the result could be mistaken for another key.
      */
     if (strlen(change->key.data) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
@@ -114,7 +114,8 @@ static int show_oldest(struct history *history, struct ms_err *err)
 
     show(history, &page.records);
     records_fini(&page.records);
-    return rc == MS_ECOMPACTED ? MS_OK : rc; /* The watch will report the compaction revision. */
+    /* Ignore MS_ECOMPACTED, because the watch will report the compaction revision. */
+    return rc == MS_ECOMPACTED ? MS_OK : rc;
 }
 
 /*

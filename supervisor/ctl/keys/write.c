@@ -145,7 +145,7 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
         rc = print_reads(ctx, response, err);
     }
     if (rc == MS_OK && !message_is(response, "succeeded")) {
-        rc = ms_err_set(err, MS_EBUSY, 0, "a condition was false");
+        rc = ms_err_set(err, MS_EBUSY, 0, "a condition of the transaction was false");
     }
     json_decref(response);
     buffer_fini(&input);

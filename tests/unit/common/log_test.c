@@ -286,7 +286,10 @@ Test(log, errno_survives_a_line_that_cannot_be_written)
     cr_assert_eq(errno, ENOSPC);
 }
 
-/* A blocked reader must not block the writer, and the number of dropped lines is logged later. */
+/*
+ * A log reader that stops reading must not block the logging process. The number of dropped lines
+ * is logged later.
+ */
 Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
 {
     static char filler[4096];

@@ -24,7 +24,7 @@ struct cluster_transfer {
 
 struct cluster {
     size_t size;
-    /* Indexed by node id. NULL if the node does not exist. */
+    /* The test fixture of each node, indexed by node id. NULL if the node does not exist. */
     struct world *worlds[CLUSTER_NODES_MAX + 1];
     struct peers_events events[CLUSTER_NODES_MAX + 1];
     struct ms_config config; /* Configuration of every node, except for the id and --cluster. */
@@ -46,7 +46,7 @@ struct cluster {
 
 /* ---- creation ---- */
 
-/* Starts raftd, storaged and one apid for an existing world. */
+/* Starts raftd, storaged and one apid for a node whose struct world already exists. */
 static inline void cluster_start_node(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -57,7 +57,7 @@ static inline void cluster_start_node(struct cluster *cluster, node_id id)
     world_link_api(world, 0);
 }
 
-/* Creates and configures the world for a node without starting it. */
+/* Creates and configures a node's struct world without starting the node. */
 static inline struct world *cluster_add_world(struct cluster *cluster, node_id id)
 {
     struct world *world = world_create();
@@ -214,7 +214,7 @@ static inline bool cluster_is_open(const struct cluster *cluster, node_id from, 
            cluster->worlds[to]->running_calls > 0;
 }
 
-/* Exchanges hellos between two nodes. Returns true if each admits the other. */
+/* Exchanges hello messages between two nodes. Returns true if each node accepts the other. */
 static inline bool cluster_admits(struct cluster *cluster, node_id from, node_id to)
 {
     const struct peers_events *caller = &cluster->events[from];
@@ -318,7 +318,7 @@ static inline unsigned cluster_limit(const struct cluster *cluster, node_id id)
     return cluster->fault_countdown[id] > 0 ? cluster->fault_countdown[id] : 1000;
 }
 
-/* Subtracts count from the fault countdown. Returns true if the fault was triggered. */
+/* Subtracts `count` from the node's fault_countdown. Returns true if that triggered the fault. */
 static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, unsigned count)
 {
     if (cluster->fault_countdown[id] == 0 || count == 0) {
@@ -591,7 +591,7 @@ static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
 
-    world->next_op += 1000 * id; /* Keep the numbers distinct across nodes. */
+    world->next_op += 1000 * id; /* Keep the command numbers distinct across nodes. */
     cr_assert(api_propose_sized(world, 0, FIXTURE_COMMAND_BYTES));
     return world->next_op - 1;
 }

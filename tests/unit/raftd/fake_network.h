@@ -30,7 +30,10 @@ struct fake_transfer {
     struct raft_message offer;
     uint64_t size_bytes; /* Snapshot size, for an offer. */
     bool aborted;        /* True if the event is an abort. */
-    /* frame.data is NULL. Every data byte had the value in fill. */
+    /*
+     * The frame without its data, so frame.data is NULL. Every data byte had the value stored in
+     * `fill`.
+     */
     struct peers_snapshot_frame frame;
     uint8_t fill;
 };

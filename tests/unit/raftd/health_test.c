@@ -1,5 +1,6 @@
 /*
- * Tests that a node reports that it cannot serve exactly when that is the case.
+ * Tests that a node reports itself as unable to serve requests if and only if it really cannot
+ * serve them.
  */
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/cluster_fixture.h"
@@ -61,7 +62,8 @@ Test(health, slow_quorum_is_not_reported_as_stalled)
     for (unsigned i = 0; i < 5; i++) {
         cluster->stalled[2] = true;
         (void)cluster_propose(cluster, 1);
-        cluster_settle(cluster); /* Every following tick sees a pending entry. */
+        /* The proposed entry stays uncommitted during all of the following ticks. */
+        cluster_settle(cluster);
         cluster_tick(cluster, 15);
         cr_assert_eq(cluster_status(cluster, 1).quorum_stalled, 0);
         cluster->stalled[2] = false;
@@ -75,7 +77,8 @@ Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
     struct cluster *cluster = cluster_create(3);
 
     world_settle(cluster->worlds[1]);
-    cluster->slow_apply[1] = true; /* The leader can then register at most one data id. */
+    /* While the leader applies nothing, it can register the data id of at most one member. */
+    cluster->slow_apply[1] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster_status(cluster, 3).catch_up_index, READ_QUEUE_UNKNOWN);

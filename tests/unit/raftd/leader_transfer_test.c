@@ -74,7 +74,7 @@ Test(leader_transfer, unsuccessful_transfer_fails_after_election_timeout)
     cluster_destroy(cluster);
 }
 
-/* The leader tries another voter after repeated requests to the first one fail. */
+/* If repeated transfer requests to one voter fail, the leader tries another voter. */
 Test(leader_transfer, stopping_leader_tries_another_transferee)
 {
     struct cluster *cluster = cluster_create(3);

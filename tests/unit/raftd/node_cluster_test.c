@@ -42,8 +42,8 @@ static void write_one_each(struct cluster *cluster)
 }
 
 /*
- * The bootstrap entries add the members one by one. An address that arrives before its member's
- * entry is applied must not be lost.
+ * The bootstrap entries add the members one by one. A member's address must not be lost if it
+ * arrives before the entry that adds the member is applied.
  */
 Test(node_cluster, initial_members_learn_all_client_urls)
 {
@@ -269,7 +269,10 @@ Test(node_cluster, leader_with_full_disk_transfers_leadership)
     cluster_destroy(cluster);
 }
 
-/* A follower's clients get the rejection once the leader has failed to transfer leadership. */
+/*
+ * Clients of a follower get the leader's disk-full rejection once the leader has failed to transfer
+ * leadership.
+ */
 Test(node_cluster, full_leader_rejects_forwarded_proposals)
 {
     struct cluster *cluster = cluster_create(3);
@@ -292,7 +295,10 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     cluster_destroy(cluster);
 }
 
-/* During the transfer the rejection is temporary, so the apid can retry with the next leader. */
+/*
+ * During a leadership transfer, proposals are rejected with a temporary error, so the apid can
+ * retry with the next leader.
+ */
 Test(node_cluster, proposals_forwarded_during_transfer_are_retried)
 {
     struct cluster *cluster = cluster_create(3);
@@ -377,7 +383,7 @@ Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
     cluster_destroy(cluster);
 }
 
-/* Repeated transfers would not help, because no member has space. */
+/* Repeated leadership transfers would not help, because no member has disk space. */
 Test(node_cluster, leadership_is_stable_when_all_disks_are_full)
 {
     struct cluster *cluster = cluster_create(3);
@@ -420,7 +426,7 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
     cluster_destroy(cluster);
 }
 
-/* The published commit index outlives raftd, and the next incarnation trusts it. */
+/* The published commit index survives a raftd crash, and the next raftd process trusts it. */
 Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_replaced)
 {
     struct cluster *cluster = cluster_create(3);
@@ -440,7 +446,10 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     cluster_tick(cluster, 100);
     (void)cluster_propose(cluster, cluster_leader(cluster));
     cluster_settle(cluster);
-    /* Node 1 receives the committed replacements, but its stalled disk does not store them. */
+    /*
+     * Node 1 receives the committed entries that replace its own, but its stalled disk does not
+     * store them.
+     */
     cluster_restart_raftd(cluster, 1);
     cluster_settle(cluster);
     cluster->stalled[1] = true;

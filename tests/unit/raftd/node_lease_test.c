@@ -14,7 +14,10 @@ static struct cluster *create(void)
         cluster_start_node(cluster, id);
     }
     cr_assert_eq(cluster_await_leader(cluster), 1);
-    /* Wait for data id registration, because each membership change revokes the lease. */
+    /*
+     * Wait until all data ids are registered. Each registration is a membership change, which
+     * revokes the leader lease.
+     */
     cluster_tick(cluster, 5);
     return cluster;
 }
@@ -123,7 +126,10 @@ Test(node_lease, voters_without_lease_reads_grant_no_lease)
     cluster_destroy(cluster);
 }
 
-/* A restarted follower has no record of its lease guarantee, but must still honor it. */
+/*
+ * A restarted follower does not remember its promise not to vote during the leader's lease, but
+ * must still keep that promise.
+ */
 Test(node_lease, restarted_follower_honors_guarantee)
 {
     struct cluster *cluster = create();
@@ -144,7 +150,8 @@ Test(node_lease, restarted_follower_honors_guarantee)
 
 /*
  * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. The rejection
- * moves node 2 to a later term, in which its core no longer protects the leader.
+ * moves node 2 to a later term, in which its core no longer ignores vote requests to protect the
+ * leader's lease.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -319,7 +326,8 @@ Test(node_lease, restarted_initial_member_honors_guarantee)
 
 /*
  * Creates a single-node leader and restarts it with a blank status page, as after a supervisor
- * restart. If change is not NULL, it modifies the stored configuration first.
+ * restart. If the `change` callback is not NULL, it is first called to modify the stored
+ * configuration.
  */
 static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
 {

@@ -52,7 +52,10 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     cluster_destroy(cluster);
 }
 
-/* The request waits for the election, so it is the first one that the new leader handles. */
+/*
+ * The request waits until the election ends, so it is the first request that the new leader
+ * handles.
+ */
 Test(node_members, new_leader_waits_for_contact_with_members)
 {
     struct cluster *cluster = cluster_create(3);
@@ -69,7 +72,10 @@ Test(node_members, new_leader_waits_for_contact_with_members)
     cluster_destroy(cluster);
 }
 
-/* The new member's core drops ReadIndex responses until the leader is in its membership. */
+/*
+ * The new member's core drops ReadIndex responses until the membership that it has applied includes
+ * the leader.
+ */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
     struct cluster *cluster = cluster_create(3);
@@ -187,7 +193,10 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
     cluster_destroy(cluster);
 }
 
-/* The node has only the first log entry, which lists its predecessor as the sole voter. */
+/*
+ * The node has only the first log entry, which lists the earlier member with the same id as the
+ * sole voter.
+ */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
     struct cluster *cluster = cluster_create(1);
@@ -210,7 +219,7 @@ Test(node_members, replacement_for_initial_member_does_not_elect_itself)
     cluster_destroy(cluster);
 }
 
-/* The existing snapshot predates the new member, so the leader must create a new one. */
+/* The existing snapshot predates the new member, so the leader must create a new snapshot. */
 Test(node_members, new_member_gets_snapshot_that_includes_it)
 {
     struct cluster *cluster = cluster_create(3);
@@ -422,7 +431,10 @@ Test(node_members, member_learns_of_removal_after_raftd_crash)
     cluster_destroy(cluster);
 }
 
-/* The member must respond to a leader whose id and URL are not in its membership. */
+/*
+ * The lagging member must respond to a leader even though its own copy of the membership lacks that
+ * leader's id and URL.
+ */
 Test(node_members, lagging_member_follows_leader_outside_its_membership)
 {
     struct cluster *cluster = cluster_create(2);
@@ -445,7 +457,7 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 4);
     cluster_isolate(cluster, 2, false);
-    /* Only the leader, which is not in member 2's membership, can reach member 2. */
+    /* Only the leader can reach member 2, and member 2 does not yet know the leader as a member. */
     cluster->blocked[2][1] = cluster->blocked[1][2] = true;
     cluster->blocked[2][3] = cluster->blocked[3][2] = true;
     cluster_tick(cluster, 40);
@@ -455,8 +467,8 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
 }
 
 /*
- * The removal should be applied before the node exits, so that a restart detects it. The wait has a
- * time limit.
+ * The node should apply its removal before it exits, so that it detects the removal after a
+ * restart. It waits only a limited time for that.
  */
 Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {

@@ -313,7 +313,7 @@ static void assert_reported(struct world *world, enum ms_role role, enum ms_link
     cr_assert_eq(world->reported.kind, (uint32_t)kind);
 }
 
-/* Asserts that the node works again after storaged restarts, and destroys the world. */
+/* Asserts that the node works again after storaged restarts, and destroys the fixture. */
 static void assert_recovers(struct world *world)
 {
     world_kill_store(world);

@@ -279,7 +279,7 @@ Test(node, blocked_storaged_causes_lossless_backpressure)
     uint64_t written = 0;
     uint64_t accepted;
 
-    /* Propose until both the node and the ring are full. */
+    /* Propose until the node accepts no more proposals and the ring is full. */
     for (unsigned idle = 0; idle < 3;) {
         if (api_propose_sized(world, 0, len_bytes)) {
             idle = 0;

@@ -9,7 +9,10 @@
 #define MS           UINT64_C(1000000)
 #define TICK_MS      100
 #define TICKS        10
-/* Expected lease duration: the lease guarantee, reduced for clock drift. */
+/*
+ * Expected lease duration: the time for which followers promise not to vote, reduced to allow for
+ * clock drift.
+ */
 #define LENGTH_NS (899 * MS / 10 * 9)
 
 static const struct raft_basic_status leading = {

@@ -8,7 +8,7 @@
 #define CHUNK_BYTES        20000u
 #define LEADER_TERM        3
 
-/* A snapshot as raftd receives it from a peer. */
+/* A snapshot in the form in which raftd receives it from a peer. */
 struct shipped_snapshot {
     raft_index index;
     raft_term term;
@@ -465,7 +465,10 @@ Test(node_install, a_graceful_stop_during_installation_is_recoverable)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* The new raftd receives no state until the installation that the old raftd started is complete. */
+/*
+ * A new raftd receives no state report until storaged has completed the snapshot installation that
+ * the old raftd started.
+ */
 Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};

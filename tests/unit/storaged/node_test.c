@@ -44,8 +44,8 @@ Test(node, nothing_is_applied_before_it_is_durable)
 }
 
 /*
- * Sends APPLY_ENTRIES with one put whose value is large enough to stay in the ring. The header
- * claims `count` entries.
+ * Sends APPLY_ENTRIES with one put whose value is so large that storaged reads it in the ring
+ * instead of copying it. The header claims `count` entries.
  */
 static void send_long_put(struct node_fixture *f, raft_index index, uint64_t number, uint32_t count)
 {
@@ -412,7 +412,8 @@ static void stop_and_start(struct node_fixture *f)
 }
 
 /*
- * A configuration is recorded only after its change is committed, so the record implies the commit.
+ * A configuration is recorded only after its change is committed, so the record proves that the
+ * change is committed.
  */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {
@@ -456,7 +457,7 @@ Test(node, a_change_whose_configuration_is_not_recorded_waits_for_raftd)
     fixture_fini(&f);
 }
 
-/* While the ring to apid is full, results are held back and no further entries are applied. */
+/* While the ring to apid is full, results are delayed and no further entries are applied. */
 Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 {
     struct node_fixture f;
@@ -499,7 +500,10 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
     fixture_fini(&f);
 }
 
-/* The status page's commit index is ignored unless the log ends in the same term. */
+/*
+ * The commit index in the status page is ignored unless the page's term equals the term of the last
+ * log entry.
+ */
 Test(node, a_commit_index_of_another_term_is_not_applied)
 {
     struct ms_raft_status status = {.commit = 5, .term = 2};

@@ -46,16 +46,16 @@ void fake_node_set_up(struct fake_node *node);
 void fake_node_clean_up(struct fake_node *node);
 
 /*
- * Starts the node. arguments and environment ("NAME=value") are NULL-terminated arrays, or NULL. If
- * new_pids is true, the node runs as PID 1 of a new PID namespace. Returns false if that is not
- * permitted.
+ * Starts the node. `arguments` and `environment` ("NAME=value") are NULL-terminated arrays, or
+ * NULL. If new_pids is true, the node runs as PID 1 of a new PID namespace. Returns false if
+ * creating the namespace is not permitted.
  */
 bool fake_node_start(struct fake_node *node, const char *const *arguments,
                      const char *const *environment, bool new_pids);
 
 /*
- * Waits for a service manager notification that contains part. Fails the test on timeout or if the
- * node exits.
+ * Waits for a service manager notification that contains the text `part`. Fails the test on timeout
+ * or if the node exits.
  */
 void fake_node_wait_notify(struct fake_node *node, const char *part);
 
@@ -86,7 +86,7 @@ void fake_node_wait_restarts(struct fake_node *node, const char *worker, int64_t
 /* Returns the log of the node and its workers. The result is valid until the next call. */
 const char *fake_node_log(struct fake_node *node);
 
-/* Returns true if the log contains part. */
+/* Returns true if the log contains the text `part`. */
 bool fake_node_log_has(struct fake_node *node, const char *part);
 
 #endif

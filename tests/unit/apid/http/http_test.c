@@ -95,8 +95,8 @@ Test(http, pipelined_responses_are_in_order)
 }
 
 /*
- * The second request does not fit into the first request's buffer. That buffer must not move,
- * because the first request is proposed again.
+ * The second request does not fit into the first request's buffer. That buffer must not be moved,
+ * because apid still needs it to propose the first request again.
  */
 Test(http, read_ahead_preserves_the_pending_request)
 {
@@ -230,7 +230,8 @@ Test(http, client_receives_413_for_a_large_body)
         sprintf(request, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", body_bytes);
     memset(request + header_bytes, 'v', body_bytes);
     request[(size_t)header_bytes + body_bytes] = '\0';
-    fixture_send(fd, request); /* The lingering close reads and discards the entire body. */
+    /* Before closing the connection, the server reads and discards the entire body. */
+    fixture_send(fd, request);
     response = fixture_receive(fd, false);
     expect_start(response, "HTTP/1.1 413 Content Too Large\r\n");
     expect_part(response, "content-type: application/json\r\n");
@@ -279,8 +280,8 @@ Test(http, broken_chunks_get_400)
 }
 
 /*
- * The bytes after such a request could be its body or another request, so the server must not
- * process them.
+ * The bytes after a request with ambiguous framing could be its body or another request, so the
+ * server must not process them.
  */
 Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
 {

@@ -99,7 +99,10 @@ Test(request_limits, stalled_headers_get_503)
     expect_stalled_are_rejected("X-Long: ");
 }
 
-/* Slow bodies that exceed half of the limit are rejected, but only as many as necessary. */
+/*
+ * If slowly arriving request bodies use more than half of the memory limit, the server rejects just
+ * enough of those requests.
+ */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {
     enum {
@@ -129,15 +132,15 @@ Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 }
 
 /*
- * Idle time between requests does not count as a slow request, and neither timeout depends on the
- * wall clock.
+ * Idle time between requests does not make a request count as slow. Neither the idle timeout nor
+ * the request timeout depends on the wall clock.
  */
 Test(request_limits, slow_requests_get_408_despite_wall_clock_jumps)
 {
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
     /*
-     * The clock jumps backward, forward, to 1970 (as on a board without a battery) and back to the
-     * correct time.
+     * The clock jumps backward, then forward, then to 1970 (as on a machine without a clock
+     * battery), and finally back to the correct time.
      */
     const int64_t steps_s[] = {-3600, -7200, 40000000, 60 - time(NULL), 0};
     const char *response;

@@ -391,7 +391,7 @@ static int open_http1(const char *request)
     return fd;
 }
 
-/* Uses more connections than one poll of libh2o can report. */
+/* Uses more connections than libh2o can handle in one poll for events. */
 Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {

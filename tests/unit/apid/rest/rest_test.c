@@ -185,7 +185,8 @@ Test(rest, full_rocksdb_store_is_reported_as_full_disk)
 }
 
 /*
- * The last space report stays in effect after storaged dies, until the new storaged sends its own.
+ * storaged's last report about free space stays in effect after storaged dies, until its
+ * replacement sends a new report.
  */
 Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {

@@ -1,6 +1,6 @@
 /*
- * Tests what reads wait for in the barrier, what releases them, and how worker restarts affect
- * them.
+ * Tests the read barrier: what a read waits for, when it may proceed, and how worker restarts
+ * affect waiting reads.
  */
 #include "apid/store/barrier.h"
 
@@ -20,7 +20,8 @@ struct world {
     uint64_t now_ns;
     raft_index applied;
     uint64_t index_request; /* id of the last READ_INDEX */
-    uint64_t waited;        /* id of the last WAIT_APPLIED; waited_index is its index */
+    /* Request id of the last WAIT_APPLIED. The index it waits for is in waited_index. */
+    uint64_t waited;
     raft_index waited_index;
     unsigned index_request_count;
     unsigned wait_count;
@@ -183,7 +184,11 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     cr_assert(world.served[0]);
     arrive(1, false);
     cr_assert(world.served[1]);
-    world.applied = 11; /* impossible in practice; shows that the floor is not checked again */
+    /*
+     * The applied index never decreases in practice. Lowering it shows that the minimum index for
+     * reads is not checked again.
+     */
+    world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
     arrive(2, false);
     cr_assert(world.served[2]);
@@ -266,7 +271,11 @@ Test(barrier, one_read_index_serves_all_earlier_reads)
     arrive(0, false);
     arrive(1, false);
     barrier_pump(&world.barrier);
-    arrive(2, false); /* arrives after READ_INDEX was sent, so that response may be too old */
+    /*
+     * This read arrives after READ_INDEX was sent, so the response to that request may be too old
+     * for this read.
+     */
+    arrive(2, false);
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 1);
     barrier_on_ready(&world.barrier, world.index_request, 10, 0);
@@ -403,7 +412,7 @@ Test(barrier, unreadable_status_requires_read_index)
     barrier_on_store_opened(&world.barrier, 0, true);
     arrive(0, false);
     cr_assert_not(world.served[0]);
-    barrier_remove(&world.ops[0]); /* as if its deadline had passed */
+    barrier_remove(&world.ops[0]); /* Remove the read, as if its deadline had passed. */
     barrier_pump(&world.barrier);
     cr_assert_eq(world.index_request_count, 0);
 }

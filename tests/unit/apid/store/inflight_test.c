@@ -1,5 +1,6 @@
 /*
- * Tests sequence numbers, the ack watermark and resending in the in-flight table.
+ * Tests the table of in-flight operations: sequence numbers, the acknowledgment watermark and
+ * resending.
  */
 #include "apid/store/inflight.h"
 
@@ -148,7 +149,10 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
     inflight_fini(&table);
 }
 
-/* One rejected copy does not mean that the other copies were not applied. */
+/*
+ * An operation may have been sent several times. If one copy is rejected, another copy may still
+ * have been applied.
+ */
 Test(inflight, operation_is_rejected_only_with_its_last_copy)
 {
     struct inflight table;

@@ -25,12 +25,13 @@ Test(proposals, pending_proposal_is_resent_with_the_same_id)
     cr_assert_eq(ms_metrics_get(fixture.apid.rest.metrics, MS_METRIC_API_RESENT), 2);
     fixture_apply(again, MS_RESULT_OK, 2);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");
-    fixture_apply(again, MS_RESULT_OK, 2); /* the result for the other copy */
+    /* A resent copy of the proposal produces a second result. */
+    fixture_apply(again, MS_RESULT_OK, 2);
     fixture_run_once();
     (void)close(fd);
 }
 
-/* The first copy went to a raftd that died, so it may be in the log. */
+/* The first copy of the proposal went to a raftd that died, so that copy may be in the log. */
 Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
 {
     struct ms_command command;
@@ -79,7 +80,7 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     (void)close(fd);
 }
 
-/* A removed node never learns the outcome of the first copy. */
+/* A removed node never learns the outcome of the first copy of a resent proposal. */
 Test(proposals, removal_of_the_node_fails_the_call_immediately)
 {
     struct ms_command command;

@@ -92,7 +92,9 @@ static void expect_list(struct listing *out)
     ms_link_release(&fixture.storaged);
 }
 
-/* Returns a range result with one key, "/<letter>", for each letter. Each has the same value. */
+/*
+ * Returns a range result with one key, "/<letter>", for each letter. All keys have the same value.
+ */
 static struct ms_result_writer encode_list(const char *letters, const char *value, unsigned flags)
 {
     struct ms_result_writer body = {.limit = MS_READ_BODY_MAX};
@@ -193,7 +195,10 @@ Test(remote, serializable_reads_need_no_index)
     (void)close(fd);
 }
 
-/* In a cluster, raftd supplies the read index, and storaged rather than apid waits for it. */
+/*
+ * In a cluster, raftd supplies the read index. storaged, not apid, waits until that index is
+ * applied.
+ */
 Test(remote, the_read_index_goes_with_the_request)
 {
     struct ms_ipc_message message;
@@ -237,7 +242,9 @@ Test(remote, responses_may_arrive_in_any_order)
     }
 }
 
-/* Pending reads are resent once the new storaged has reported its read floor. */
+/*
+ * Pending reads are resent once the new storaged has reported the minimum applied index for reads.
+ */
 Test(remote, reads_survive_a_storaged_restart)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
@@ -436,7 +443,7 @@ Test(remote, malformed_results_are_rejected)
                       i);
         ms_result_writer_fini(&body);
     }
-    /* None of these codes is possible for a range read that names no revision. */
+    /* None of these result codes is valid for a range read that does not specify a revision. */
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         result.code = codes[i];
         cr_assert_not(remote_on_result(fixture.apid.store, &result, NULL, 0), "%zu", i);

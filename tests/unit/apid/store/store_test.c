@@ -318,7 +318,7 @@ Test(store, running_out_of_memory_fails_only_the_read)
     store_read(store, &req);
     request = expect_read(&tree, data);
     send_first_parts(request, &body);
-    /* Leave the reassembly buffer as a failed allocation does. */
+    /* Put the reassembly buffer into the state that a failed allocation leaves behind. */
     incoming = &store->storaged.link.transfers[MS_IPC_STORE_RESULT & 0xff].incoming;
     free(incoming->data);
     *incoming = (struct ms_reassembly){.used_bytes = incoming->used_bytes};
@@ -326,7 +326,8 @@ Test(store, running_out_of_memory_fails_only_the_read)
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_BUSY);
 
-    store->payload_copy.limit = 0; /* a short result cannot be copied out of the ring */
+    /* With this limit, even a short result cannot be copied out of the ring. */
+    store->payload_copy.limit = 0;
     store_read(store, &req);
     fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, 100);
     wait_for(&outcome, 2);
@@ -437,7 +438,7 @@ Test(store, lease_reads_pass_the_read_barrier)
         cr_assert_eq(lease_request.kind, MS_STORE_READ_LEASES);
         cr_assert_eq(lease_request.leases.lease, 9);
         cr_assert_eq(lease_request.index, MEMORY_APPLIED);
-        if (i == 0) { /* after a storaged restart, the read passes the barrier again */
+        if (i == 0) { /* After a storaged restart, the read must pass the read barrier again. */
             store_on_peer_down(fixture.apid.store, &down);
             fixture_link_storaged();
             fixture_open_store(1, 0);

@@ -44,7 +44,9 @@ static inline void respond(const struct ms_store_read *request, const uint8_t *r
     ms_result_writer_fini(&writer);
 }
 
-/* Responds to the pending requests whose index has been reached, and receives new requests. */
+/*
+ * Responds to the pending requests whose awaited index has been applied, and receives new requests.
+ */
 static inline void serve(void)
 {
     struct ms_ipc_message message;
@@ -68,7 +70,9 @@ static inline void serve(void)
     }
 }
 
-/* Runs one iteration of apid's event loop, and then serves its requests. */
+/*
+ * Runs one iteration of apid's event loop, and then responds to apid's requests as storaged would.
+ */
 static inline void run_iteration(void)
 {
     apid_run_once(&fixture.apid, 0);

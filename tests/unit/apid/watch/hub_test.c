@@ -97,7 +97,10 @@ static void on_events(void *ctx, const struct watch_message *message)
     if (message->is_fragment) {
         cr_assert_not_null(next_of(tracked), "no event is left for the final fragment");
     } else if (next_of(tracked) != NULL) {
-        /* A revision must not be split, so the next change must have a later revision. */
+        /*
+         * The events of one revision must not be split across messages, so the next change must
+         * have a later revision.
+         */
         const uint64_t last = message->events[message->count - 1]->event.kv.mod_revision;
 
         cr_assert_gt(next_of(tracked)->kv.mod_revision, last);
@@ -332,8 +335,8 @@ Test(hub, progress_never_precedes_the_start_of_a_watch)
 }
 
 /*
- * The size limit is crossed by the last matching event, while the revision continues with other
- * keys.
+ * The last matching event takes the message over the size limit, and the same revision has further
+ * changes to other keys.
  */
 Test(hub, fragmented_revision_has_a_final_message)
 {

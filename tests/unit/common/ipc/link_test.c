@@ -1,6 +1,6 @@
 /*
- * Tests that a link delivers valid messages, rejects invalid ones, and signals a doorbell only when
- * the other end is waiting.
+ * Tests that a link delivers valid messages, rejects invalid messages, and signals the other end's
+ * doorbell (an eventfd) only when that end is waiting.
  */
 #include "common/ipc/link.h"
 

@@ -103,7 +103,10 @@ Test(reassembly, new_payload_replaces_an_abandoned_one)
     fini(&f);
 }
 
-/* Two payloads that take turns in the ring must both arrive, without abandoning each other. */
+/*
+ * If the parts of two payloads alternate in the ring, both payloads must arrive. Neither may cause
+ * the other to be discarded.
+ */
 Test(reassembly, payloads_of_different_types_are_independent)
 {
     static const enum ms_ipc_type types[] = {MS_IPC_STORE_RESULT, MS_IPC_APPLY_RESULT};
@@ -147,7 +150,7 @@ Test(reassembly, link_stays_usable_after_running_out_of_memory)
     init(&f);
     cr_assert_eq(send(&f, 1, LONG_BYTES), MS_EAGAIN);
     cr_assert_eq(ms_link_receive(&f.raftd, &message), MS_EAGAIN);
-    /* Leave the buffer as a failed allocation does. */
+    /* Put the buffer into the state that a failed allocation leaves behind. */
     free(incoming(&f)->data);
     *incoming(&f) = (struct ms_reassembly){.used_bytes = incoming(&f)->used_bytes};
     while (send(&f, 1, LONG_BYTES) == MS_EAGAIN) {

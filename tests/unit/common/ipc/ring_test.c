@@ -185,7 +185,7 @@ Test(ring, nothing_is_visible_before_commit)
     ring_fixture_init(&f);
     cr_assert_eq(ms_ring_reserve(&f.producer, 100, &record), MS_OK);
     assert_peek_fails(&f.consumer, MS_EAGAIN);
-    /* A second reserve replaces the first. */
+    /* A second reservation replaces the first. */
     cr_assert_eq(push(&f.producer, 9, 1), MS_OK);
     assert_pops(&f.consumer, 9, 1);
     assert_peek_fails(&f.consumer, MS_EAGAIN);
@@ -271,7 +271,8 @@ Test(ring, waiting_producer_is_woken_once)
     uint64_t n = 0;
 
     ring_fixture_init(&f);
-    (void)ms_ring_producer_waits(&f.consumer); /* consume the forced first check after attaching */
+    /* The first call after attaching always checks the wakeup flag, so make that call now. */
+    (void)ms_ring_producer_waits(&f.consumer);
     while (push(&f.producer, 100, n) == MS_OK) {
         n++;
     }
@@ -346,7 +347,7 @@ Test(ring, new_producer_sends_a_missed_wakeup)
 
 Test(ring, invalid_tail_is_corrupt)
 {
-    /* These values are invalid for a consumer at position 48. */
+    /* These tail positions are invalid for a consumer at position 48. */
     static const uint64_t tails[] = {0, 40, 49, 52, 48 + CAPACITY + 8, UINT64_MAX - 7};
 
     for (size_t i = 0; i < sizeof(tails) / sizeof(tails[0]); i++) {
@@ -367,7 +368,10 @@ Test(ring, invalid_tail_is_corrupt)
 
 Test(ring, invalid_head_is_corrupt)
 {
-    /* These values are invalid for a full ring whose producer last saw head at 16. */
+    /*
+     * These head positions are invalid for a full ring whose producer last saw the head at position
+     * 16.
+     */
     static const uint64_t heads[] = {0, 8, 17, CAPACITY + 24, UINT64_MAX - 7};
 
     for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {

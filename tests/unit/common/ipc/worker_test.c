@@ -188,8 +188,8 @@ static void fork_worker(struct worker_fixture *f, void (*body)(void))
     cr_assert_geq(f->pid, 0);
     if (f->pid == 0) {
         /*
-         * Move the descriptor aside first, because either end may already have the number
-         * MS_FD_CONTROL.
+         * Duplicate the descriptor to a higher number first, because either end of the socket pair
+         * may already have the number MS_FD_CONTROL.
          */
         int own = fcntl(fds[1], F_DUPFD_CLOEXEC, MS_FD_CONTROL + 1);
 
@@ -663,8 +663,8 @@ Test(worker, exits_on_protocol_violation)
 }
 
 /*
- * Killing the supervisor must kill its worker, even a suspended one. The pipe's write end stays
- * open while either process is alive.
+ * Killing the supervisor must kill its worker, even if the worker is suspended. The pipe's write
+ * end stays open while either process is alive.
  */
 Test(worker, worker_dies_with_its_supervisor)
 {

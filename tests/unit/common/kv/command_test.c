@@ -55,7 +55,10 @@ Test(command, prefix_of_a_put_ends_before_the_value)
 
     ms_command_encode(&command, data);
     cr_assert_eq(ms_command_prefix_bytes(data, len_bytes), len_bytes - sizeof(value));
-    /* The prefix is the whole command if the key length is invalid or the command is not a put. */
+    /*
+     * ms_command_prefix_bytes() returns the full length if the key length is invalid or the command
+     * is not a put.
+     */
     cr_assert_eq(ms_command_prefix_bytes(data, MS_COMMAND_HEADER_BYTES + 1),
                  MS_COMMAND_HEADER_BYTES + 1);
     memset(data + 4, 0xff, 4);
@@ -241,7 +244,7 @@ Test(command, one_command_holds_multiple_checkpoints)
     ms_command_checkpoint(&out, 99, &checkpoint);
     cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 &&
               checkpoint.remaining_s == 7);
-    /* Reject one checkpoint too many, and a partial checkpoint. */
+    /* A command must be rejected if it has one checkpoint too many, or a partial checkpoint. */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {
         size_t bytes = i == 0 ? sizeof(body) : MS_COMMAND_CHECKPOINT_BYTES + 1;

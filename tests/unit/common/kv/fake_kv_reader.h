@@ -119,7 +119,8 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
 
         if (range->revision == 0 || change->kv.mod_revision <= range->revision) {
             all[count] = change->kv;
-            all[count++].sub = change->tombstone; /* temporarily use sub as the tombstone flag */
+            /* Temporarily store the tombstone flag in the `sub` field. */
+            all[count++].sub = change->tombstone;
         }
     }
     qsort(all, count, sizeof(*all), fake_compare);

@@ -8,7 +8,10 @@
 
 static struct fake_kv_reader fake;
 
-/* Compares a single read with an incremental one whose keys are modified between steps. */
+/*
+ * Compares a single read with an incremental scan, modifying the keys between the steps of the
+ * scan.
+ */
 static void expect_same_result(const struct ms_op *op, size_t allowed_bytes)
 {
     static const char *const keys[] = {"c", "a", "e", "b", "d", "a", "f"};

@@ -370,7 +370,10 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
     fixture_fini(&f);
 }
 
-/* Builds a long key by hand from a marker in the index database and an entry in a branch. */
+/*
+ * Builds the records of a long key by hand: a marker in the index database, and a branch entry that
+ * holds the rest of the key.
+ */
 Test(memdb, long_keys_are_stored_in_branches)
 {
     uint8_t key[600];
@@ -427,7 +430,7 @@ Test(memdb, corrupt_records_are_detected)
     uint8_t name[12];
     struct fixture f;
 
-    fixture_init(&f); /* a rev without a history record */
+    fixture_init(&f); /* a revision in the index that has no history record */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     expect_corrupt(&f, "k");
 
@@ -460,7 +463,7 @@ Test(memdb, corrupt_records_are_detected)
     put(&f, f.handles.history, name, 8, "short", 5);
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* a rev of the wrong size */
+    fixture_init(&f); /* a revision record of the wrong size */
     put(&f, f.handles.index, "k", 1, "short", 5);
     expect_corrupt(&f, "k");
 }
@@ -554,7 +557,9 @@ Test(memdb, opens_by_path)
     fixture_fini(&f);
 }
 
-/* If the files are removed, that must be detected, and opening must not recreate them. */
+/*
+ * Removal of the database files must be detected, and opening the database must not recreate them.
+ */
 Test(memdb, detects_removed_or_replaced_files)
 {
     static const char *const names[] = {MS_MEMDB_DATA_FILE, MS_MEMDB_LOCK_FILE};

@@ -132,7 +132,7 @@ Test(range, sorting_is_applied_before_the_limit)
     (void)expect(&op, "a/5 ", 5, true);
     op.get.limit = 0;
     op.get.target = MS_SORT_MOD;
-    op.get.order = MS_ORDER_NONE; /* means ascending */
+    op.get.order = MS_ORDER_NONE; /* MS_ORDER_NONE means ascending order. */
     (void)expect(&op, "a/1 a/2 a/4 a/5 a/3 ", 5, false);
     op.get.target = MS_SORT_VALUE;
     op.get.order = MS_ORDER_ASCEND;

@@ -1,5 +1,5 @@
 /*
- * Tests read-only transactions and compares against a fake reader.
+ * Tests read-only transactions and their comparisons, using a fake reader.
  */
 #include "common/kv/read_txn.h"
 

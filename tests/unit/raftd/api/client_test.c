@@ -78,7 +78,10 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
     responses_fini(&f);
 }
 
-/* A flood of remote rejections must not use the queue capacity reserved for local requests. */
+/*
+ * A flood of rejections from other nodes must not use the queue capacity reserved for local
+ * requests.
+ */
 Test(api_client, rejections_by_other_nodes_are_bounded)
 {
     struct responses_fixture f;

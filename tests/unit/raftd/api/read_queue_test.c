@@ -7,7 +7,10 @@
 
 static struct read_queue queue;
 
-/* Adds a read as if it were covered by ReadIndex request sent_seq. 0 means not yet sent. */
+/*
+ * Adds a read as if it had been sent in the ReadIndex request numbered sent_seq. If sent_seq is 0,
+ * the read has not been sent yet.
+ */
 static void add(const struct responses_fixture *f, uint64_t request, uint64_t sent_seq)
 {
     const struct ms_read_index body = {.request = request, .deadline_ns = 100 * request};
@@ -48,7 +51,10 @@ Test(read_queue, later_result_completes_earlier_requests)
     responses_fini(&f);
 }
 
-/* raftd's local request completes like any other, and is not queued twice. */
+/*
+ * A read request that raftd itself issues completes like any other request, and is not queued
+ * twice.
+ */
 Test(read_queue, local_request_stores_read_index)
 {
     struct responses_fixture f;

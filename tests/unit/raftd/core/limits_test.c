@@ -370,10 +370,7 @@ Test(raft_limits, 5_3_indexes_beyond_the_log_are_reported_as_corrupt)
     cr_assert_eq(raft_step(fixture_node(&f, 3)->raft, &heartbeat), MS_ECORRUPT);
     cr_assert_eq(raft_step(f.nodes[0].raft, &ack), MS_ECORRUPT);
 
-    /*
-     * A MsgApp that would replace a committed entry gets the follower's commit index as its
-     * response.
-     */
+    /* If a MsgApp would replace a committed entry, the follower responds with its commit index. */
     conflict = append_one(&other);
     conflict.to = 3;
     conflict.term = 2;

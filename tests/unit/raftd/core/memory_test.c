@@ -328,11 +328,14 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
         (void)fixture_deliver(&f, at);
         fixture_flush(&f, 3);
     }
-    /* Run an event first, so that the next event needs no new reservation. */
+    /*
+     * Process another event first, so that the event under test does not need to reserve more
+     * memory.
+     */
     cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     /*
-     * Allow the allocation for the stable entries, and fail the allocation that would join the
-     * unstable entry.
+     * Let the allocation for the stable entries succeed. Fail the next allocation, which would
+     * combine them with the unstable entry.
      */
     f.nodes[0].memory.countdown = 1;
     f.nodes[0].memory.failed = false;

@@ -315,9 +315,9 @@ static void run_again(const struct regression *runs, size_t count)
 }
 
 /*
- * Regression test for a cluster that could not elect a leader. The only node that had seen a change
- * commit was removed or demoted by that change. The remaining nodes needed votes from nodes with
- * longer logs.
+ * Regression test for a cluster that could not elect a leader. Only one node knew that a membership
+ * change was committed, and that change removed or demoted this node. The remaining nodes needed
+ * votes from nodes with longer logs.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)
 {
@@ -330,9 +330,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 }
 
 /*
- * Regression test for a leader that stayed in an old term forever. A member that it needed had a
- * higher term, but did not campaign because it had applied its own removal and had not seen that it
- * was added again.
+ * Regression test for a leader that stayed in an old term forever. The leader needed a member that
+ * had a higher term. That member did not campaign, because it had applied its own removal and did
+ * not know that it had been added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

@@ -147,8 +147,8 @@ Test(raft_reads, sole_voter_responds_at_once_after_its_first_commit)
 
 /*
  * Sets up a stale leader. Node 1 is no longer a voter but still acts as leader. Node 2, now the
- * only voter, has become leader and committed more entries. Node 1 and learner 3 have not seen
- * this.
+ * only voter, has become leader and committed more entries. Node 1 and learner 3 do not know about
+ * the new leader.
  */
 static void start_with_stale_leader(enum raft_change_type change_type)
 {
@@ -241,7 +241,10 @@ Test(raft_reads, lease_without_check_quorum_is_rejected)
     fixture_fini(&f);
 }
 
-/* Starts a cluster whose isolated leader, node 1, has as many waiting reads as it accepts. */
+/*
+ * Starts a cluster in which the leader, node 1, is partitioned from its peers and has the maximum
+ * number of waiting reads.
+ */
 static void start_with_full_read_queue(void)
 {
     int rc = MS_OK;

@@ -40,8 +40,8 @@ static void campaign(node_id id)
 }
 
 /*
- * Sets up two nodes. Node 1 has removed itself and has the longer log. Node 2 has not seen the
- * removal commit.
+ * Sets up two nodes. Node 1 has removed itself and has the longer log. Node 2 does not know that
+ * the removal is committed.
  */
 static void prepare_removed_leader(bool pre_vote)
 {
@@ -103,7 +103,7 @@ Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 
 /*
  * Nodes 1 and 2 are a majority of the old three voters. They must not elect a leader, because nodes
- * 3, 4 and 5 are a majority of the current five.
+ * 3, 4 and 5 are a majority of the current five voters.
  */
 Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configuration)
 {
@@ -132,8 +132,8 @@ Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configurati
 }
 
 /*
- * The node with the longest log has not seen its own promotion commit. It learns of the commit from
- * a vote request.
+ * The node with the longest log does not know that its own promotion is committed. It learns this
+ * from a vote request.
  */
 Test(raft_votes, thesis_4_2_1_new_voter_learns_of_its_promotion_from_a_vote_request)
 {

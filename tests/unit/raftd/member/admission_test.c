@@ -40,7 +40,10 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
     cr_assert_eq(admission_init(admission, &config, data_of(id), start, &err), MS_OK);
 }
 
-/* Returns the membership that THREE bootstraps. If registered is true, it includes the data ids. */
+/*
+ * Returns the initial membership of a cluster whose --cluster list is THREE. If `registered` is
+ * true, the membership includes the data ids.
+ */
 static struct ms_conf_state three(const struct admission *initial_member, bool registered)
 {
     struct ms_conf_state conf = {.cluster_id = admission_bootstrap_cluster_id(initial_member),
@@ -57,7 +60,7 @@ static struct ms_conf_state three(const struct admission *initial_member, bool r
     return conf;
 }
 
-/* Initializes a running member of the cluster THREE. */
+/* Initializes a running member of the cluster whose --cluster list is THREE. */
 static void init_member(struct admission *admission, node_id id, bool registered, raft_index index)
 {
     struct ms_conf_state conf;
@@ -95,7 +98,10 @@ static enum peers_rejection check_hello(struct admission *local, const struct ad
     return check_hello_at(local, &hello, 0);
 }
 
-/* Lets acceptor validate dialer's hello, and reports any rejection back to dialer. */
+/*
+ * Makes `acceptor` validate the hello message of `dialer`, and reports any rejection back to
+ * `dialer`.
+ */
 static enum peers_rejection dial(struct admission *acceptor, struct admission *dialer, uint64_t ms)
 {
     const struct peers_hello hello = hello_to(dialer, acceptor->self);
@@ -361,7 +367,8 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * If the connection were admitted, it would never be revalidated and the member would wait forever.
+ * If the removed member's connection were accepted, it would never be revalidated, and the member
+ * would wait forever.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -462,7 +469,7 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     struct admission c;
     struct ms_conf_state conf;
 
-    init_member(&a, 1, true, 7); /* Node a has not applied the later changes. */
+    init_member(&a, 1, true, 7); /* Node `a` has not applied the later changes. */
     init_member(&b, 2, true, 7);
     conf = three(&b, true);
     conf.members[2].data_id = 0;
@@ -473,7 +480,10 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     cr_assert_eq(dial(&b, &c, 0), PEERS_ADMITTED);
     admission_connected(&c, 2);
     conf = three(&b, true);
-    /* This membership is newer than a's, but still lists c's predecessor. */
+    /*
+     * This membership is newer than that of node `a`, but still lists the member that node `c`
+     * replaced.
+     */
     admission_set_membership(&c, &conf, 9);
     cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);
     cr_assert_eq(dial(&a, &c, 100), PEERS_REJECTED_DATA);
@@ -500,7 +510,10 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     hello.data_id = 0xeeee;
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
-    /* An unrelated change keeps the pin. Removing and re-adding the member drops it. */
+    /*
+     * The remembered data id survives an unrelated membership change. It is forgotten if the member
+     * is removed and added again.
+     */
     conf = three(&a, false);
     conf.members[1].data_id = data_of(2);
     admission_set_membership(&a, &conf, 5);
@@ -591,7 +604,7 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
                  "the peer is also joining");
 }
 
-/* A joining node replays memberships from before its own addition. */
+/* A joining node replays old memberships from before it was added. */
 Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
 {
     struct admission a;
@@ -607,7 +620,8 @@ Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
     hello = hello_to(&d, 1);
     cr_assert_eq(hello.cluster_id, 0, "the node has not applied its own addition yet");
     cr_assert_eq(check_hello(&a, &d), PEERS_REJECTED_UNKNOWN_PEER);
-    conf.member_count = 2; /* Only two members are applied so far, but --cluster lists more. */
+    /* The applied membership has only two members so far, but --cluster lists more. */
+    conf.member_count = 2;
     admission_set_membership(&d, &conf, 2);
     cr_assert_eq(admission_contacts(&d, contacts), 3);
 

@@ -24,7 +24,8 @@ struct entry {
     raft_term term;
     struct raft_change change;
     struct member_context context;
-    const char *reject_reason; /* If the test sets this, the change has no effect. */
+    /* If the test sets this reason, the membership change has no effect. */
+    const char *reject_reason;
 };
 
 struct control {
@@ -71,7 +72,7 @@ static inline struct ms_instant world_now(const struct world *world)
 
 /* ---- service callbacks ---- */
 
-/* Builds a core status for the node from the simulated cluster. */
+/* Builds the node's Raft core status from the simulated cluster. */
 static inline void fixture_status(void *ctx, struct raft_status *out)
 {
     const struct node *node = ctx;
@@ -337,7 +338,10 @@ static inline void world_deliver(struct world *world)
     }
 }
 
-/* Runs, delivers and applies often enough for the cluster to become idle. */
+/*
+ * Repeatedly runs the member services, delivers their messages and applies the log, often enough
+ * for the cluster to become idle.
+ */
 static inline void world_settle(struct world *world)
 {
     for (int i = 0; i < 10; i++) {

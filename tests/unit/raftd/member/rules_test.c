@@ -134,7 +134,10 @@ Test(member_rules, cluster_key_allows_non_loopback_urls)
     cr_assert_str_eq(wanted.peer_url, "http://10.0.0.7:9021");
 }
 
-/* The second voter is added as an auto-promote learner, because its URL may be wrong. */
+/*
+ * The second voter is first added as a learner and promoted automatically later, because its URL
+ * may be wrong.
+ */
 Test(member_rules, healthy_cluster_may_grow)
 {
     for (node_id voters = 1; voters <= 5; voters++) {
@@ -164,8 +167,8 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
 }
 
 /*
- * A new leader may not have received a message from every member yet, so its rejection is
- * temporary.
+ * A new leader may not have received a message from every member yet, so it rejects the change with
+ * a temporary error.
  */
 Test(member_rules, new_leader_returns_busy_for_unreachable_members)
 {

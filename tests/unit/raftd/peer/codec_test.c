@@ -146,7 +146,8 @@ Test(peer_codec, messages_round_trip)
         uint8_t *bytes = encode(&message, &len_bytes);
 
         /*
-         * Decode twice: once copying from a temporary buffer, and once referencing an owned frame.
+         * Decode twice. The first pass copies the data from a temporary buffer. The second pass
+         * references the data in a frame that it owns.
          */
         cr_assert_eq(peer_codec_get_message(&heap, bytes, len_bytes, NULL, FROM, TO, &copied),
                      MS_OK);

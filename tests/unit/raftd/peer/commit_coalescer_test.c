@@ -51,8 +51,8 @@ static void expect_held(struct raft_message message)
 }
 
 /*
- * Asserts that the message is not delayed. Returns the commit index of the held update that
- * precedes it, or 0 if there is none.
+ * Asserts that the message is not delayed. Returns the commit index of the delayed update that is
+ * sent before the message, or 0 if there is none.
  */
 static raft_index expect_sent(struct raft_message message)
 {

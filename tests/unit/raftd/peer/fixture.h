@@ -44,7 +44,8 @@ struct fixture_node {
     unsigned disconnected[FIXTURE_IDS];
     unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
-    unsigned validated_new[FIXTURE_IDS]; /* Validations that were the first on their connection. */
+    /* Counts, for each peer, the hello validations that were the first on their connection. */
+    unsigned validated_new[FIXTURE_IDS];
     struct peers_hello theirs[FIXTURE_IDS];
     unsigned rejections;
     enum peers_rejection rejection;
@@ -69,7 +70,7 @@ struct network {
 
 /* ---- events ---- */
 
-/* Fills in the node's hello. */
+/* Fills in the node's hello message. */
 static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
 {
     struct fixture_node *node = ctx;

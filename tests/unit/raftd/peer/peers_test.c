@@ -161,8 +161,8 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 }
 
 /*
- * "Connection refused" reports a node as down only at the URL that last worked, which is initially
- * the primary URL.
+ * A node is reported as down only if "connection refused" occurs at the URL that last worked.
+ * Initially, that is the primary URL.
  */
 Test(peers, member_is_reached_at_its_fallback_url)
 {
@@ -561,7 +561,7 @@ Test(peers, changed_hello_is_resent)
     cr_assert_eq(two->validated[1], validated, "an unchanged hello must not be resent");
     one->conf_index = 5;
     peers_revalidate(one->peers);
-    /* One hello arrives on each of the two connections. */
+    /* One hello message arrives on each of the two connections. */
     network_until(network, two->validated[1] == validated + 2);
     cr_assert_gt(validated_new, 0);
     cr_assert_eq(two->validated_new[1], validated_new, "the connections must not be reestablished");

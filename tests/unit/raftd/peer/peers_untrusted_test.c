@@ -59,7 +59,9 @@ static void raw_client_send_header(int fd, uint8_t type, uint32_t len_bytes)
     raw_client_send(fd, header, sizeof(header));
 }
 
-/* Sends a preamble and a hello as member `id`, to a node without a cluster key. */
+/*
+ * Acts as member `id` and sends a preamble and a hello message to a node that has no cluster key.
+ */
 static void raw_client_pose_as(int fd, node_id id, enum peer_channel channel)
 {
     const struct peers_hello hello = {

@@ -41,7 +41,10 @@ static struct end ends[FIXTURE_NODES + 1]; /* Indexed by node id. */
 
 /* ---- storaged ---- */
 
-/* Accepts one request at a time, and simulates a full ring until that request has a response. */
+/*
+ * Accepts one request at a time, and simulates a full ring until that request has been responded
+ * to.
+ */
 static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
                        const void *payload, size_t payload_bytes)
 {
@@ -120,8 +123,8 @@ static void respond(struct end *end)
 }
 
 /*
- * Runs all exchanges and fake storageds until they are idle. Always returns true, for use in
- * network_until().
+ * Runs all snapshot exchanges and fake storaged instances until they are idle. Always returns true,
+ * for use in network_until().
  */
 static bool work(void)
 {

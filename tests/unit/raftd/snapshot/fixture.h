@@ -2,7 +2,7 @@
  * Test fixture: a snapshot exchange for which the test acts as storaged and as the peers.
  *
  * Everything that the exchange sends is recorded for the test to inspect. The exchange runs only in
- * world_pump. Each test file has one static world, because the struct is large.
+ * world_pump. Each test file has one static struct world, because the struct is large.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_SNAPSHOT_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_SNAPSHOT_FIXTURE_H
@@ -61,7 +61,10 @@ struct world {
     size_t transfer_count;
     struct transfer transfers[16];
     int send_status;
-    /* Reports to the core per peer: [0] counts successes and [1] counts failures. */
+    /*
+     * Transfer results reported to the core, per peer. Element 0 counts successes and element 1
+     * counts failures.
+     */
     size_t reports[PEERS + 1][2];
     int step_status;
     size_t stepped;
@@ -160,7 +163,7 @@ static inline void fixture_report(void *ctx, node_id peer, bool failed)
     world->reports[peer][failed]++;
 }
 
-/* Records a MsgSnap stepped into the core, or fails with world->step_status. */
+/* Records a MsgSnap that is passed to the core, or fails with world->step_status. */
 static inline int fixture_step(void *ctx, const struct raft_message *message)
 {
     struct world *world = ctx;
@@ -192,7 +195,7 @@ static inline bool fixture_has_caught_up(void *ctx, node_id peer, raft_index ind
 
 /* ---- the world ---- */
 
-/* Initializes the world with a rate limit for outgoing transfers. 0 means no limit. */
+/* Initializes the fixture with a rate limit for outgoing transfers. 0 means no limit. */
 static inline void world_init_limited(struct world *world, uint64_t bytes_per_second)
 {
     const struct snapshot_exchange_options options = {
@@ -221,7 +224,7 @@ static inline void world_init_limited(struct world *world, uint64_t bytes_per_se
     cr_assert_eq(snapshot_exchange_create(&options, &world->exchange), MS_OK);
 }
 
-/* Initializes the world without a rate limit. */
+/* Initializes the fixture without a rate limit. */
 static inline void world_init(struct world *world)
 {
     world_init_limited(world, 0);
@@ -261,7 +264,9 @@ static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type 
     return sent;
 }
 
-/* Delivers a message from storaged. If the exchange accepts it, also pumps the exchange. */
+/*
+ * Delivers a message from storaged. If the exchange accepts the message, also calls world_pump().
+ */
 static inline int world_from_storaged(struct world *world, enum ms_ipc_type type, const void *body,
                                       size_t body_bytes, const void *payload, size_t payload_bytes)
 {

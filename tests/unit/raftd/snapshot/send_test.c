@@ -81,7 +81,7 @@ static void serve_reads(struct world *world)
     }
 }
 
-/* Completes the transfer's data, with the peer acknowledging it as it arrives. */
+/* Sends the rest of the transfer's data. The peer acknowledges the data as it arrives. */
 static void send_rest(struct world *world, peers_transfer transfer)
 {
     const struct transfer *record = &world->transfers[transfer];
@@ -433,7 +433,10 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
     world_fini(&world);
 }
 
-/* The core resends as soon as a failure is reported, so each report is delayed longer. */
+/*
+ * The core resends the snapshot as soon as a failure is reported, so each failure report is delayed
+ * longer than the previous report.
+ */
 Test(snapshot_send, repeated_rejections_back_off)
 {
     struct raft_snapshot *snapshot;
@@ -460,7 +463,10 @@ Test(snapshot_send, repeated_rejections_back_off)
     world_fini(&world);
 }
 
-/* A delayed failure belongs to the previous transfer and must not be reported for the new one. */
+/*
+ * A delayed failure report belongs to the previous transfer and must not be delivered for the new
+ * transfer.
+ */
 Test(snapshot_send, delayed_failure_is_canceled_by_next_transfer)
 {
     struct raft_snapshot *snapshot;
@@ -522,8 +528,8 @@ Test(snapshot_send, read_error_fails_the_transfer)
 }
 
 /*
- * The peer may be wrong, so storaged verifies the snapshot again. A snapshot that fails
- * verification is no longer sent.
+ * A peer's report of corruption may be wrong, so storaged verifies the snapshot again. A snapshot
+ * that fails verification is no longer sent.
  */
 Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {

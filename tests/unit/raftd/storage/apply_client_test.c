@@ -247,7 +247,10 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
     fini(&f);
 }
 
-/* The core already has the snapshot's configuration, which an older change would undo. */
+/*
+ * The core already has the snapshot's configuration. Passing an older change to the core would undo
+ * that configuration.
+ */
 Test(apply_client, change_that_is_part_of_a_snapshot_does_not_reach_the_core)
 {
     struct fixture f;

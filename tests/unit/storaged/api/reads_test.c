@@ -499,7 +499,10 @@ Test(api_reads, pages_make_up_the_whole_listing)
     world_fini(&world);
 }
 
-/* Deleted keys count toward the budget of a step, so they cannot hold up applying. */
+/*
+ * Deleted keys count toward the work limit of a read step, so scanning them cannot delay the
+ * applying of entries.
+ */
 Test(api_reads, a_step_examines_a_limited_number_of_keys)
 {
     static struct listing listing;

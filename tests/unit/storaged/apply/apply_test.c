@@ -240,7 +240,10 @@ Test(apply, duplicates_within_a_batch_are_detected)
     machine_fini(&m);
 }
 
-/* An id below the watermark is not executed again, even though its result has been dropped. */
+/*
+ * An operation that the client has acknowledged is not executed again, even though its result has
+ * been dropped.
+ */
 Test(apply, acknowledged_operations_are_not_applied_again)
 {
     struct machine m;

@@ -98,13 +98,16 @@ Test(history_size, tracks_changes_and_survives_a_restart)
     fixture_remove_dir(dir);
 }
 
-/* A snapshot can contain any records. Extra records must not add buckets beyond the array. */
+/*
+ * A snapshot can contain arbitrary records. Unexpected records must not overflow the bucket array.
+ */
 Test(history_size, record_with_an_unknown_name_is_rejected)
 {
     static const struct engine_snapshot_info info = {
         .meta = {.applied = 1, .applied_term = 1, .revision = 1}};
     static const uint8_t full[HISTORY_SIZE_BUCKETS_MAX * sizeof(struct history_size_bucket)];
-    struct history_size loaded[2]; /* The second element absorbs an overflow of the first. */
+    /* The second element is padding, in case loading writes past the end of the first element. */
+    struct history_size loaded[2];
     struct engine *engine = NULL;
     struct engine_sink sink;
     char dir[256];

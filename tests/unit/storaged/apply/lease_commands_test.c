@@ -172,7 +172,10 @@ Test(apply_lease, changing_a_key_detaches_it)
     for_each_engine(run_detach);
 }
 
-/* A key-owned lease cannot be attached to another key, and is removed together with its key. */
+/*
+ * A lease that is owned by a key cannot be attached to another key, and is removed together with
+ * its key.
+ */
 static void run_key_owned(struct machine *m)
 {
     uint64_t ids[2];
@@ -219,7 +222,10 @@ Test(apply_lease, a_key_owned_lease_ends_with_its_key)
     for_each_engine(run_key_owned);
 }
 
-/* An expiry takes effect only if its renewal index is current, so an intervening renewal wins. */
+/*
+ * An expiry command takes effect only if it names the log index of the lease's latest renewal. A
+ * renewal that is applied first therefore keeps the lease alive.
+ */
 static void run_expire(struct machine *m)
 {
     raft_index renewal_index;

@@ -103,7 +103,9 @@ Test(lessor, only_the_primary_reports_due_leases)
     update(lessor, lease_of(1, 10, 5), 0);
     expect_nothing(lessor, 20000);
     expect_remaining(lessor, 3000, 1, 7000);
-    /* A promotion restores the full TTL plus the extension. */
+    /*
+     * Promoting the lessor on a new leader restores the lease's full TTL, plus the given extension.
+     */
     lessor_promote(lessor, 1500, at_ms(20000));
     cr_assert(lessor_is_primary(lessor));
     expect_nothing(lessor, 31499);
@@ -156,8 +158,8 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * The state machine ignores checkpoints above the TTL, so the promotion's extension must be left
- * out.
+ * The state machine ignores checkpoints above the TTL, so a checkpoint must not include the extra
+ * time that a new leader grants.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {

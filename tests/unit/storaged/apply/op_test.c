@@ -5,7 +5,7 @@
 
 #include "tests/engine_hash.h"
 
-/* Asserts the outcome of one compare, using a transaction with empty branches. */
+/* Asserts the outcome of one comparison, using a transaction with empty branches. */
 static void expect_compare(struct machine *machine, struct ms_compare compare, bool holds)
 {
     const struct ms_op op =
@@ -130,7 +130,7 @@ static void run_nested(struct machine *m)
     EXPECT(m, "put 2", PUT("m2", "2"));
     EXPECT_TXN(m, "txn 3 yes {put 3; txn 3 no {put 3; range 3 n=1 n1=a@3/3/1}}", PUT("n1", "a"),
                inner);
-    /* Nested compares see the state before the outermost transaction. */
+    /* Comparisons in nested transactions see the state before the outermost transaction. */
     EXPECT_TXN(m, "txn 4 yes {put 4; txn 4 yes {put 4}}", PUT("s1", "new"), sees);
     EXPECT(m, "range 4 n=1 s2=before@4/4/1", RANGE("s2", ""));
     EXPECT_TXN(m, "txn 5 yes {put 5; txn 5 no {put 5}; range 5 n=2 s1=newer@4/5/2 s2=after@4/5/2}",
@@ -159,10 +159,14 @@ static void run_compares(struct machine *m)
     COMPARES(m, true, COMPARE_VALUE("k", "", MS_RELATION_GREATER, "v3"));
     COMPARES(m, true, COMPARE_VALUE("k", "", MS_RELATION_LESS, "v40"));
     COMPARES(m, false, COMPARE_VALUE("k", "", MS_RELATION_NOT_EQUAL, "v4"));
-    /* For a missing key, numeric fields compare as 0 and every value compare fails. */
+    /*
+     * For a missing key, numeric fields are treated as 0 and every comparison of the value fails.
+     */
     COMPARES(m, false, COMPARE_VALUE("nokey", "", MS_RELATION_NOT_EQUAL, "x"));
     COMPARES(m, true, COMPARE("nokey", "", MS_COMPARE_VERSION, MS_RELATION_EQUAL, 0));
-    /* A range compare must hold for every key. An empty range behaves like a missing key. */
+    /*
+     * A comparison over a range must hold for every key. An empty range behaves like a missing key.
+     */
     COMPARES(m, true, COMPARE("k", "m", MS_COMPARE_VERSION, MS_RELATION_GREATER, 0));
     COMPARES(m, false, COMPARE("k", "m", MS_COMPARE_VERSION, MS_RELATION_EQUAL, 2));
     COMPARES(m, true, COMPARE_VALUE("k", "\0", MS_RELATION_EQUAL, "v4"));

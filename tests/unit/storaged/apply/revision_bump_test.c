@@ -15,7 +15,10 @@ struct machine {
     struct apply *apply;
 };
 
-/* Creates a restored state: entry 1 of term 5, with the restore marker record. */
+/*
+ * Creates the state that a restore leaves: entry 1 of term 5 is applied, and the restore marker
+ * record exists.
+ */
 static void machine_init(struct machine *machine, const struct engine_kind *kind)
 {
     static const struct engine_snapshot_info info = {
@@ -73,7 +76,7 @@ Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
                      MS_ECOMPACTED,
                      "revisions that the old cluster may have used must be compacted");
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
-        /* The bump happens only once, even across a restart. */
+        /* The revision is bumped only once, even across a restart. */
         cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);
         apply_destroy(m.apply);
         MUST(apply_create(m.engine, &m.apply, err));
@@ -90,8 +93,8 @@ Test(revision_bump, later_restores_begin_with_later_revisions)
     cr_assert_gt(first, 5);
     cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
     /*
-     * If the clock was set back since an earlier restore, the term still advances well past that
-     * restore.
+     * If the clock was set back since an earlier restore, the new term is still well above the term
+     * of that restore.
      */
     cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);
@@ -112,7 +115,10 @@ Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
     machine_fini(&m);
 }
 
-/* The bump compacts all history, so the history size must not keep counting it. */
+/*
+ * The revision bump compacts all history, so the history size must no longer include the old
+ * history.
+ */
 Test(revision_bump, the_bump_resets_the_history_size)
 {
     const struct ms_command put = {

@@ -236,7 +236,7 @@ Test(sessions, outcomes_per_client_are_limited)
     reload(&sessions, &fake);
     cr_assert_eq(fake.count, 1);
     expect(sessions, 5, UINT64_MAX, SESSIONS_DUPLICATE);
-    /* a new session that starts with a huge sequence number */
+    /* Start a new session with a huge sequence number. */
     record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1);
     expect(sessions, 6, UINT64_MAX - 1, SESSIONS_DUPLICATE);
     sessions_destroy(sessions);
@@ -350,7 +350,8 @@ Test(sessions, corrupt_records_are_rejected)
     fake.records[0].value_bytes--;
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value_bytes++;
-    fake.records[0].value[10] = 1; /* watermark far beyond the chunk */
+    /* The acknowledged sequence number is far beyond the stored chunk of outcomes. */
+    fake.records[0].value[10] = 1;
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value[10] = 0;
     fake.records[0].name_bytes--;
@@ -407,7 +408,7 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     record_entry(sessions, &fake, entry, true);
     expect_body(sessions, &fake, 1, 190);
     cr_assert_eq(count_bodies(&fake), 38);
-    /* The client acknowledges two chunks. */
+    /* The client acknowledges two chunks of outcomes. */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;

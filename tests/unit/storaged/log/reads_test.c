@@ -224,8 +224,8 @@ Test(log_reads, entry_larger_than_the_ring_is_sent_in_parts)
 /* ---- concurrent writes --------------------------------------------------------------------- */
 
 /*
- * The writer stops after this many rounds. Otherwise a slow reader, which restarts at each
- * truncation, might never finish.
+ * The writer stops after this many rounds. Otherwise a slow reader might never finish, because it
+ * restarts at each truncation.
  */
 #define ROUNDS 300
 

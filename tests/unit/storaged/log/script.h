@@ -29,7 +29,10 @@ struct log_script {
     raft_index snapshot_index; /* Snapshot index before log_script_snapshot() runs for this step. */
     /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
     raft_index next_snapshot_index;
-    /* First index before log_script_snapshot(), which may raise it to compacted_first. */
+    /*
+     * First index of the log before log_script_snapshot() runs. That function may raise the first
+     * index to compacted_first.
+     */
     raft_index first_index;
     raft_index compacted_first;
     raft_term terms[LOG_SCRIPT_ENTRIES_MAX];
@@ -211,7 +214,7 @@ static inline int log_script_snapshot(struct log_store *store, const struct log_
     return rc;
 }
 
-/* Advances the script to the step that a store with `state` has reached. */
+/* Advances the script to the step that corresponds to the log store's `state`. */
 static inline void log_script_seek(struct log_script *script, const struct log_state *state)
 {
     log_script_init(script);
@@ -260,7 +263,8 @@ static inline const char *log_script_check_conf(struct log_store *store,
         return rc == MS_ENOENT ? NULL : "found a configuration that was never recorded";
     }
     if (rc == MS_ENOENT && expected + 1 == first_index) {
-        return NULL; /* The snapshot's configuration applies, and it is the expected one. */
+        /* The expected configuration is the one in the snapshot, so the log need not contain it. */
+        return NULL;
     }
     if (rc != MS_OK || found != expected || bytes != LOG_SCRIPT_CONF_BYTES) {
         return "wrong configuration";

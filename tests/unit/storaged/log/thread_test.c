@@ -309,7 +309,7 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     cr_assert(events.space_changed && events.full);
     cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
 
-    /* A snapshot and compaction free space without allocating any. */
+    /* Recording a snapshot and compacting the log free disk space without allocating any. */
     request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
     log_thread_snapshot_done(f.thread, &request);
@@ -456,7 +456,7 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     log_store_state(f.store, &now);
     cr_assert_eq(now.last_index, 5,
                  "raftd's published entries must be durable when the drop is reported");
-    /* The drop is also reported if there is no link. */
+    /* The log thread reports that it has dropped the link even if it had no link. */
     number = log_thread_drop_link(f.thread);
     do {
         collect(&f, &events);

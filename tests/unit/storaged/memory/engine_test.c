@@ -28,8 +28,8 @@ static void write_until_killed(const char *dir, int begun_fd)
 }
 
 /*
- * After SIGKILL at any moment, the store must contain only whole commits. Its state must equal that
- * of a reference store that applied the same entries without interruption.
+ * After SIGKILL at any moment, the store must not contain a partial commit. Its state must equal
+ * that of a reference store that applied the same entries without interruption.
  */
 Test(memory, killed_writer_leaves_whole_commits)
 {
@@ -84,7 +84,7 @@ Test(memory, killed_writer_leaves_whole_commits)
     store_fini(&killed);
 }
 
-/* A reader in another process, like apid, sees only whole commits. */
+/* A reader in another process, such as apid, never sees a partial commit. */
 Test(memory, readers_in_other_processes_see_whole_commits)
 {
     struct store store = {0};
@@ -321,7 +321,8 @@ Test(memory, free_pages_are_reused_when_the_file_cannot_grow)
 }
 
 /*
- * A full file system first sets memory_full and then causes MS_ENOSPC. It must never cause SIGBUS.
+ * When the file system fills up, the engine first sets memory_full and then returns MS_ENOSPC. It
+ * must never crash with SIGBUS.
  */
 Test(memory, a_full_file_system_returns_enospc)
 {
@@ -403,7 +404,7 @@ Test(memory, incomplete_and_corrupt_stores_are_rejected)
     fixture_remove_dir(dir);
 }
 
-/* MS_ENOSPC is recoverable, so a step that fails with it must leave no progress behind. */
+/* MS_ENOSPC is recoverable, so a compaction step that fails with this error must have no effect. */
 Test(memory, aborted_compaction_step_is_repeated)
 {
     enum {

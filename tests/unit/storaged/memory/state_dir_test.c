@@ -201,7 +201,10 @@ Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
     fixture_fini(&fixture);
 }
 
-/* An invalid --memory-dir is reported as an error and does not cause a fallback. */
+/*
+ * An invalid --memory-dir is reported as an error. The node does not fall back to the data
+ * directory.
+ */
 Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
 {
     struct state_dir *dir = NULL;
@@ -294,7 +297,10 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
     fixture_fini(&fixture);
 }
 
-/* Asserts whether a state can be reused, and whether it was loaded from a shutdown checkpoint. */
+/*
+ * Asserts that the state was reused or discarded as expected, and checks whether it was loaded from
+ * a shutdown checkpoint.
+ */
 static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 {
     struct state_dir *dir = open_fixture(fixture);
@@ -344,7 +350,10 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
     fixture_fini(&fixture);
 }
 
-/* The removed file may have recorded a crash. */
+/*
+ * If the crash marker file is missing, the state cannot be trusted, because that file may have
+ * recorded a crash.
+ */
 Test(memory_state_dir, state_without_a_crash_marker_file_is_discarded)
 {
     struct state_dir *dir;
@@ -423,7 +432,10 @@ Test(memory_state_dir, insecure_directories_are_not_used)
     fixture_fini(&fixture);
 }
 
-/* An interrupted rebuild can leave several epochs. Only the newest is kept. */
+/*
+ * An interrupted rebuild can leave several epochs (generations of the state). Only the newest is
+ * kept.
+ */
 Test(memory_state_dir, older_epochs_are_removed)
 {
     struct state_dir *dir;

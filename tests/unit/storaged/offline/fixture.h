@@ -50,8 +50,8 @@ static inline void site_path(const struct site *site, const char *name, char pat
 }
 
 /*
- * Applies a cluster configuration and a mix of puts and deletes, which also leaves stored operation
- * results.
+ * Applies a cluster configuration and a mix of puts and deletes. The results of these operations
+ * are also stored in the state.
  */
 static inline void site_fill(struct site *site)
 {
@@ -217,7 +217,10 @@ static inline bool site_check(struct site *site, bool was_used)
     return valid;
 }
 
-/* Returns the finding with the given state and part whose text contains text, or NULL. */
+/*
+ * Returns the finding that has the given state and part and whose message contains `text`. Returns
+ * NULL if there is none.
+ */
 static inline const struct site_finding *
 site_find(const struct site *site, enum ms_offline_state state, const char *part, const char *text)
 {

@@ -250,8 +250,8 @@ Test(restore, backup_modified_after_verification_is_rejected)
 }
 
 /*
- * Appends the padding and SHA-256 that an etcd client would save. Returns the file's length without
- * the SHA-256.
+ * Appends padding and a SHA-256 hash to the backup, as in a file saved by an etcd client. Returns
+ * the file's length without the hash.
  */
 static off_t add_sha256_trailer(const struct site *site)
 {

@@ -1,6 +1,6 @@
 /*
- * Recovery test fixture: an in-memory log, a state directory, and helpers that start and stop on
- * them.
+ * Test fixture for recovery: an in-memory log, a state directory, and helpers that run recovery and
+ * close the recovered state.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H

@@ -1,6 +1,6 @@
 /*
- * Tests recovery with an on-disk state, which must never be discarded because the log has lost
- * entries.
+ * Tests recovery with an on-disk state. A loss of log entries must never cause that state to be
+ * discarded.
  */
 #include <signal.h>
 #include <sys/wait.h>
@@ -138,8 +138,8 @@ Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
     expect_state(&site, 310);
     stop(&site);
     /*
-     * If no snapshot reaches the start of the log, startup fails and keeps the state for the
-     * operator.
+     * If there is a gap between the newest snapshot and the start of the log, startup fails and
+     * keeps the state for the operator.
      */
     site.log->log.first_index = 400;
     site.log->log.snapshot_index = 399;

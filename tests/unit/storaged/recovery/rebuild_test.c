@@ -66,7 +66,10 @@ Test(rebuild, reuses_the_state_of_a_killed_process)
     site_fini(&site);
 }
 
-/* A commit index can reach the disk before the record of the configuration that it commits. */
+/*
+ * A commit index that covers a membership change can reach the disk before the record of the
+ * resulting configuration does.
+ */
 Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {
     struct site site;
@@ -163,7 +166,9 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
     site_fini(&site);
 }
 
-/* A corrupt snapshot is skipped only if the log reaches back to an older state. */
+/*
+ * A corrupt snapshot is skipped only if the log still has all entries that follow an older state.
+ */
 Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
 {
     struct snapshot_file first;

@@ -211,8 +211,8 @@ static void apply_on_both(struct pair *pair)
 /* ---- moving state between engines ---- */
 
 /*
- * Replaces a side's engine with a new engine of `kind` that has installed a snapshot of the old
- * one.
+ * Replaces one of the two engines with a new engine of the given kind, loaded from a snapshot of
+ * the old engine.
  */
 static void move(struct pair *pair, struct side *side, const struct engine_kind *kind)
 {
@@ -258,7 +258,7 @@ static void run_housekeeping(struct pair *pair)
         bool more;
 
         if (one_in(&pair->random, 3)) {
-            /* On average, this budget exceeds what the writes require. */
+            /* On average, these compaction steps remove data faster than the writes add it. */
             MUST(engine_compact_step(engine, 1 + below(&pair->random, 600), &more, err));
         }
         if (one_in(&pair->random, 50)) {

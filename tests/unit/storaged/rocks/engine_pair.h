@@ -83,7 +83,7 @@ static inline void compare_key(struct pair *pair)
 
 struct sum {
     uint64_t hash;
-    size_t left; /* Keys remaining until the limit. */
+    size_t left; /* Number of further keys to read before the limit is reached. */
 };
 
 /* Adds `data` to a checksum. */

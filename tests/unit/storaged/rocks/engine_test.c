@@ -292,7 +292,10 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
     fixture_remove_dir(dir);
 }
 
-/* Low disk space sets memory_full, and even lower space makes engine_begin() return MS_ENOSPC. */
+/*
+ * When disk space is low, the engine sets memory_full. When it is even lower, engine_begin()
+ * returns MS_ENOSPC.
+ */
 Test(rocks_engine, low_disk_space_returns_enospc)
 {
     const struct engine_batch_size batch_size = {.operations = 1, .bytes = 100};
@@ -331,8 +334,8 @@ Test(rocks_engine, tuning_can_change_while_open)
 }
 
 /*
- * Without this counter, writers would wait forever for the failed flush, and a hanging close would
- * not time out.
+ * Without the background_errors counter, writers would wait forever for a failed flush, and a
+ * hanging close would not time out.
  */
 Test(rocks_engine, a_flush_that_fails_is_counted)
 {

@@ -78,8 +78,8 @@ Test(rocks_layout, encoded_keys_sort_by_key_then_newest_first)
         written = memcmp(x.data, y.data, common);
         cr_assert_eq(sign(written), sign(order(&a, &b)));
         /*
-         * rocks_layout_skip_key() must sort after all versions of the key and before all greater
-         * keys.
+         * The key produced by rocks_layout_skip_key() must sort after all versions of the original
+         * key and before all greater keys.
          */
         rocks_layout_skip_key(&x);
         written = rocks_layout_compare(x.data, x.prefix_bytes, y.data, rocks_layout_bytes(&y));

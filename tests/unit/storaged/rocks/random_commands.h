@@ -156,7 +156,7 @@ static inline void random_get(struct random_commands *random, bool single, struc
     }
 }
 
-/* Generates a transaction compare, on one key if `single` is true. */
+/* Generates a comparison for a transaction. It covers only one key if `single` is true. */
 static inline void random_compare(struct random_commands *random, bool single,
                                   struct ms_compare *out)
 {
@@ -194,7 +194,7 @@ static inline struct ms_op_list random_list(struct random_commands *random, bool
     return list;
 }
 
-/* Generates a transaction with compares and both branches. */
+/* Generates a transaction with comparisons and both branches. */
 static inline void random_txn(struct random_commands *random, bool point_only, unsigned depth,
                               struct ms_op *op)
 {

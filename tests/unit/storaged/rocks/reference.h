@@ -2,8 +2,9 @@
  * Reference model: a deliberately simple implementation of the state machine, using plain arrays.
  * The results of every engine are compared with this model.
  *
- * The model has no engines, batches, plans or records. This file implements leases, compaction,
- * alarms and deduplication. reference_op.h implements keys and operations.
+ * The model does not use the real state machine's engines, batches, execution plans or metadata
+ * records. This file implements leases, compaction, alarms and deduplication. reference_op.h
+ * implements keys and operations.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H

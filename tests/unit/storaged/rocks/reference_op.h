@@ -226,7 +226,7 @@ static inline struct reference_lease *reference_lease(struct reference *referenc
 
 /* ---- compares ------------------------------------------------------------------------------ */
 
-/* Returns true if the three-way comparison result `order` satisfies the compare's relation. */
+/* Returns true if the three-way comparison result `order` satisfies the relation in `compare`. */
 static inline bool reference_relation_holds(const struct ms_compare *compare, int order)
 {
     switch (compare->relation) {
@@ -242,7 +242,10 @@ static inline bool reference_relation_holds(const struct ms_compare *compare, in
     return false;
 }
 
-/* Evaluates a compare for one version of a key. `version` is NULL for a missing key. */
+/*
+ * Evaluates a transaction's comparison for one version of a key. `version` is NULL for a missing
+ * key.
+ */
 static inline bool reference_holds_for(struct reference *reference,
                                        const struct ms_compare *compare,
                                        const struct reference_key *key,
@@ -279,7 +282,7 @@ static inline bool reference_holds_for(struct reference *reference,
                                                  ((int64_t)number < (int64_t)compare->number));
 }
 
-/* Evaluates a compare for all keys in its range. */
+/* Evaluates a transaction's comparison for all keys in its range. */
 static inline bool reference_holds(struct reference *reference, const struct ms_compare *compare)
 {
     bool any = false;
@@ -299,8 +302,8 @@ static inline bool reference_holds(struct reference *reference, const struct ms_
 }
 
 /*
- * Evaluates the compares of a transaction and its nested transactions, and records the outcomes in
- * reference->decided.
+ * Evaluates the comparisons of a transaction and its nested transactions, and records the outcomes
+ * in reference->decided.
  */
 static inline void reference_decide(struct reference *reference, const struct ms_op *op)
 {

@@ -89,7 +89,9 @@ Test(rocks_state_dir, a_gracefully_closed_state_is_reopened)
     fixture_remove_dir(dir);
 }
 
-/* Runs `part` in a child process that is then killed, so nothing is flushed at exit. */
+/*
+ * Runs the function `part` in a child process that is then killed, so nothing is flushed at exit.
+ */
 static void in_killed_process(void (*part)(const char *dir), const char *dir)
 {
     pid_t pid = fork();

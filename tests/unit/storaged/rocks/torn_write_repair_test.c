@@ -52,7 +52,7 @@ static void load(struct log_file *log)
     (void)close(fd);
 }
 
-/* Writes entries and loads RocksDB's log file as it is while the store is open. */
+/* Writes entries, and reads RocksDB's log file into memory while the store is still open. */
 static void write_log(struct log_file *log)
 {
     static uint8_t data[ENTRY_BYTES];
@@ -70,7 +70,7 @@ static void write_log(struct log_file *log)
         cr_assert_eq(log_store_sync(opened, NULL), MS_OK);
         log->ends[i - 1] = file_bytes(log->path);
     }
-    load(log); /* Load the file before closing the store flushes it. */
+    load(log); /* Read the file now, because closing the store flushes the log. */
     log_store_destroy(opened);
 }
 
@@ -112,7 +112,8 @@ Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 }
 
 /*
- * ROCKS_TORN_WRITE_MULTIPLE truncates several writes, but at most ROCKS_TORN_WRITE_BYTES_MAX bytes.
+ * With ROCKS_TORN_WRITE_MULTIPLE, the repair may truncate several writes, but at most
+ * ROCKS_TORN_WRITE_BYTES_MAX bytes.
  */
 Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
 {

@@ -22,7 +22,10 @@ struct world {
     struct fixture_random random;
 };
 
-/* Creates an empty memory engine and a snapshot directory. test labels the random seed. */
+/*
+ * Creates an empty memory engine and a snapshot directory. The name `test` is printed with the
+ * random seed.
+ */
 static inline void world_init(struct world *world, const char *test)
 {
     *world = (struct world){.random = fixture_random_init(test)};
@@ -150,8 +153,8 @@ static inline int hash_record(void *ctx, const uint8_t *name, size_t name_bytes,
 }
 
 /*
- * Asserts that two engines have the same records, the same configuration, and the same hashes at
- * sampled revisions up to revision.
+ * Asserts that two engines have the same records and the same configuration. Also compares their
+ * hashes at a sample of revisions, none higher than `revision`.
  */
 static inline void expect_equal(struct engine *a, struct engine *b, uint64_t revision)
 {

@@ -152,8 +152,8 @@ static struct ms_snap_progress begin(struct world *world, uint64_t transfer)
 }
 
 /*
- * Sends the snapshot up to offset end in chunks of random size. Returns the last progress message,
- * which either reaches end or reports an error.
+ * Sends the snapshot up to offset `end` in chunks of random size. Returns the last progress
+ * message, which reports either that offset or an error.
  */
 static struct ms_snap_progress feed(struct world *world, struct ms_snap_progress progress,
                                     uint64_t end)
@@ -312,7 +312,7 @@ Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
     world.file.index++;
     cr_assert_eq(feed_all(&world, 1).status, MS_ECORRUPT);
     world.file = original;
-    world.file.size_bytes -= 10; /* The announced size cuts the snapshot short. */
+    world.file.size_bytes -= 10; /* The announced size is smaller than the snapshot. */
     cr_assert_eq(feed_all(&world, 2).status, MS_ECORRUPT);
     world.file = original;
     world.data = realloc(world.data, original.size_bytes + 10);

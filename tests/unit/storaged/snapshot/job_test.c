@@ -75,7 +75,10 @@ Test(snapshot, empty_store_round_trips)
     world_fini(&world);
 }
 
-/* The job writes the state as of its start, while the owner thread keeps writing and compacting. */
+/*
+ * The job writes the state as it was when the job started, while the thread that owns the engine
+ * keeps writing and compacting.
+ */
 Test(snapshot, captures_the_state_at_job_start)
 {
     static struct snapshot_outcome outcome;

@@ -206,7 +206,7 @@ Test(snapshot_out, sessions_are_bounded)
     world_fini(&world);
 }
 
-/* A full ring loses no response. The response is sent once the ring has space. */
+/* No response is lost when the ring is full. The response is sent once the ring has space. */
 Test(snapshot_out, full_ring_only_delays_responses)
 {
     struct ms_snap_read read = {.session = 1, .len_bytes = 1000};
@@ -307,8 +307,8 @@ Test(snapshot_out, corrupt_snapshot_is_no_longer_served)
 }
 
 /*
- * A backup may not be read until it is needed for a restore, so it is verified before it is handed
- * out.
+ * Corruption in a backup might go unnoticed until a restore, so the backup is verified before it is
+ * delivered.
  */
 Test(snapshot_out, backup_is_verified_each_time)
 {

@@ -40,7 +40,7 @@ static struct snapshot_file file_of(raft_index index)
     return (struct snapshot_file){.index = index, .term = 3, .size_bytes = 4};
 }
 
-/* Writes a partial file, and completes it if complete is true. */
+/* Writes a partial snapshot file. If `complete` is true, also finishes the file. */
 static void receive(struct world *world, raft_index index, bool complete)
 {
     const struct snapshot_file file = file_of(index);

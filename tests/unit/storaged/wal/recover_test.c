@@ -88,7 +88,8 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
         int rc = wal_fixture_open_with(dir, verify_all != 0, NULL, &store, NULL, &err);
 
         if (rc == MS_OK && verify_all == 0) {
-            log_store_destroy(store); /* A quick start checks less and may succeed. */
+            /* Opening without full verification may miss the corruption and succeed. */
+            log_store_destroy(store);
             return;
         }
         cr_assert_eq(rc, status, "got %d (%s)", rc, err.text);
@@ -147,7 +148,10 @@ static void tear_at(struct wal_fixture *f, uint64_t tear_offset, enum tear how)
     fixture_remove_dir(copy);
 }
 
-/* Tears the last batch at each offset in [from, to) and checks that recovery truncates it. */
+/*
+ * Simulates a torn write of the last batch at each offset in [from, to), and checks that recovery
+ * truncates that batch.
+ */
 static void tear_range(uint64_t from, uint64_t to, uint64_t step)
 {
     struct wal_fixture f;

@@ -102,7 +102,8 @@ Test(wal, segments_grow_to_fit_an_oversized_entry)
 struct fake_disk {
     bool full;         /* Allocating a new file fails with ENOSPC. */
     bool short_writes; /* Each write transfers only half of its data, even for a single block. */
-    long fail_at; /* Number of the write that is torn. All later writes fail. -1 disables this. */
+    /* Number of the write to turn into a torn write, or -1 for none. All later writes fail. */
+    long fail_at;
     long writes;
     int sync_errno;
 };
@@ -276,7 +277,8 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     cr_assert_eq(wal_fixture_open_with(f.dir, true, &io, &store, NULL, NULL), MS_OK);
     wal_fixture_put(store, ++last, 1000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-    wait_for_segment(store, f.dir, 3); /* All preallocated segments are then ready. */
+    /* Once this segment exists, all preallocated segments are ready. */
+    wait_for_segment(store, f.dir, 3);
     __atomic_store_n(&disk.full, true, __ATOMIC_SEQ_CST);
     while (log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
@@ -291,7 +293,7 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
         log_store_service(store);
     }
     /*
-     * In-flight entries still fit. After that, the sync returns MS_EAGAIN and the entry stays
+     * A few more entries still fit. After that, the sync returns MS_EAGAIN and the last entry stays
      * staged.
      */
     while (rc == MS_OK) {
@@ -305,7 +307,7 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
                   syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
-    /* The snapshot and compaction records use the segment's reserve. */
+    /* The snapshot and compaction records use the space that the segment reserves for them. */
     cr_assert_eq(log_store_set_snapshot(store, last - 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(store, last - 1, NULL), MS_OK);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK, "the released segments must be reusable");

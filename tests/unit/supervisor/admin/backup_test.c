@@ -51,7 +51,7 @@ static void expect_response(const char *line, const char *expected)
     cr_assert_str_eq(response, expected, "%s: %s", line, response);
 }
 
-/* Returns the command "backup PATH" followed by option. */
+/* Returns the command "backup PATH" followed by the text in `option`. */
 static const char *backup_line(const char *option)
 {
     static char line[256];

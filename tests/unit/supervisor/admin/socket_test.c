@@ -14,7 +14,7 @@
 
 static unsigned failures_left;
 
-/* Replaces libc's calloc(), and fails to allocate the next failures_left clients. */
+/* Replaces libc's calloc(). The next failures_left allocations of an admin client fail. */
 __attribute__((no_sanitize("address", "undefined"))) void *calloc(size_t count, size_t size)
 {
     void *memory;

@@ -122,7 +122,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct marker_fixture *f = timer->data;
 
-    in_use_marker_write(&f->marker); /* The supervisor also calls this on every tick. */
+    in_use_marker_write(&f->marker); /* Repeat the call on every tick, as the supervisor does. */
     if (++f->ticks == 5) {
         (void)uv_close((uv_handle_t *)timer, NULL);
         set_stalled(false);

@@ -82,7 +82,9 @@ Test(restart_policy, cannot_run_status_has_its_own_class)
                  DEATH_CANNOT_RUN);
 }
 
-/* A disk failure does not corrupt memory, so the engine need not be rebuilt. */
+/*
+ * A disk failure does not corrupt memory, so the memory engine's state does not need to be rebuilt.
+ */
 Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 {
     struct death death = classify(exited(MS_EXIT_DISK), true, false, KILL_NONE);
@@ -197,7 +199,8 @@ Test(restart_policy, does_not_give_up_when_faults_are_far_apart)
     struct policy_fixture f;
 
     policy_init(&f, 10);
-    for (int i = 0; i < 100; i++) { /* Never more than ten crashes within 60 s. */
+    /* At this rate, there are never more than ten crashes within 60 seconds. */
+    for (int i = 0; i < 100; i++) {
         cr_assert_eq(after(&f, DEATH_CRASH, true, 1).action, RESTART_DELAYED, "death %d", i);
         f.now.ns += 6000 * MS;
     }

@@ -81,8 +81,8 @@ static size_t check_methods(const struct v3_file *file, const struct v3_file_des
 }
 
 /*
- * The JSON gateway errors and the descriptor messages are excluded, because no gRPC method uses
- * them.
+ * The message types for JSON gateway errors and for descriptors are excluded, because no gRPC
+ * method uses them.
  */
 Test(v3_descriptor, files_describe_every_call_and_message)
 {

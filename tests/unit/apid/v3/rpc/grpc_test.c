@@ -204,7 +204,7 @@ Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
-    /* Simulate that other calls have used up the decompression budget. */
+    /* Act as if other calls had used up the decompression budget. */
     fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);

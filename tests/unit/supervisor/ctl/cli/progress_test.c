@@ -10,7 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Shows progress with standard error redirected to fd. Returns the output read from other. */
+/*
+ * Shows progress with standard error redirected to `fd`. Returns the output, which is read from the
+ * descriptor `other`.
+ */
 static const char *show_to(int fd, int other)
 {
     static char text[4096];
@@ -20,7 +23,7 @@ static const char *show_to(int fd, int other)
 
     cr_assert_eq(dup2(fd, STDERR_FILENO), STDERR_FILENO);
     progress_begin(&progress);
-    progress_show(&progress, "writing", 1, 4000000); /* Suppressed by the rate limit. */
+    progress_show(&progress, "writing", 1, 4000000); /* The rate limit suppresses this update. */
     progress.shown.ns -= UINT64_C(1000000000);
     progress.began.ns -= UINT64_C(2000000000);
     progress_show(&progress, "writing", 1000000, 4000000);
