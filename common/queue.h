@@ -11,6 +11,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "common/types.h"
+
 struct ms_queue_node {
     struct ms_queue_node *next;
     struct ms_queue_node *prev;
@@ -23,9 +25,6 @@ struct ms_queue_node {
 struct ms_queue {
     struct ms_queue_node head;
 };
-
-/* Returns the struct of the given type that embeds node as `member` (container_of). */
-#define MS_QUEUE_OWNER(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
 
 /* Returns the struct that embeds the first node as `member`, or NULL if the queue is empty. */
 #define MS_QUEUE_FIRST(queue, type, member) \

@@ -35,7 +35,7 @@ void http_run_on_sent(struct http_server *server)
     ms_queue_init(&sent);
     ms_queue_append_all(&sent, &server->sent);
     while ((node = ms_queue_first(&sent)) != NULL) {
-        struct http_exchange *exchange = MS_QUEUE_OWNER(node, struct http_exchange, sent);
+        struct http_exchange *exchange = MS_CONTAINER_OF(node, struct http_exchange, sent);
 
         ms_queue_remove(node);
         if (!exchange->responded) {

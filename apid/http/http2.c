@@ -42,7 +42,7 @@ static void destroy(struct http2_connection *connection)
 
     /* nghttp2_session_del() does not invoke the close callback for open streams. */
     while ((node = ms_queue_first(&connection->streams)) != NULL) {
-        http2_stream_destroy(MS_QUEUE_OWNER(node, struct http2_stream, node));
+        http2_stream_destroy(MS_CONTAINER_OF(node, struct http2_stream, node));
     }
     h2o_timeout_unlink(&connection->flush);
     nghttp2_session_del(connection->session);
@@ -221,7 +221,7 @@ static void reject_incomplete(struct http2_connection *connection)
 {
     for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
          node = ms_queue_next(&connection->streams, node)) {
-        struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
         if (!stream->is_dispatched) {
             http2_reset(stream, NGHTTP2_REFUSED_STREAM);
@@ -307,7 +307,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         close_connection(connection->base, HTTP_CLOSE_WHEN_IDLE);
     }
     while (node != NULL) {
-        struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
         node = ms_queue_next(&connection->streams, node);
         check_stream(stream, now);
@@ -327,7 +327,7 @@ static void evict_streams(struct http2_connection *connection, struct http_usage
     for (; node != NULL && usage->held_bytes > usage->max_bytes &&
            connection->body_bytes > usage->share_bytes;
          node = ms_queue_next(&connection->streams, node)) {
-        struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
         if (stream->body_bytes > 0 && !stream->is_complete &&
             ms_clock_elapsed_ms(stream->received_at, usage->at) >= usage->min_age_ms) {
@@ -345,7 +345,7 @@ static void for_each_connection(const struct http_server *server, struct http_us
     struct ms_queue_node *node = ms_queue_first(&server->connections);
 
     while (node != NULL) {
-        const struct http_connection *base = MS_QUEUE_OWNER(node, struct http_connection, node);
+        const struct http_connection *base = MS_CONTAINER_OF(node, struct http_connection, node);
 
         node = ms_queue_next(&server->connections, node);
         if (base->protocol == &http2_protocol) {

@@ -347,7 +347,7 @@ static void serve_waiting(struct http2_connection *connection)
 
     while (may_dispatch(connection) && (node = ms_queue_first(&connection->waiting)) != NULL) {
         ms_queue_remove(node);
-        dispatch_complete(MS_QUEUE_OWNER(node, struct http2_stream, waiting));
+        dispatch_complete(MS_CONTAINER_OF(node, struct http2_stream, waiting));
     }
 }
 
@@ -403,7 +403,7 @@ static bool is_oldest_body(const struct http2_stream *stream)
     const struct ms_queue_node *node = ms_queue_first(&stream->connection->streams);
 
     while (node != &stream->node) {
-        const struct http2_stream *older = MS_QUEUE_OWNER(node, struct http2_stream, node);
+        const struct http2_stream *older = MS_CONTAINER_OF(node, struct http2_stream, node);
 
         if (!older->is_complete && older->body_bytes > 0) {
             return false;
@@ -556,7 +556,7 @@ void http2_resume_streams(struct http2_connection *connection)
     connection->has_deferred_windows = false;
     for (struct ms_queue_node *node = ms_queue_first(&connection->streams); node != NULL;
          node = ms_queue_next(&connection->streams, node)) {
-        struct http2_stream *stream = MS_QUEUE_OWNER(node, struct http2_stream, node);
+        struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 
         if (stream->deferred_window_bytes > 0 && open_window(stream, 0) == 0 &&
             stream->deferred_window_bytes == 0) {

@@ -40,7 +40,7 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
     struct ms_queue_node *node = ms_queue_first(&server->connections);
 
     while (node != NULL) {
-        struct http_connection *connection = MS_QUEUE_OWNER(node, struct http_connection, node);
+        struct http_connection *connection = MS_CONTAINER_OF(node, struct http_connection, node);
 
         node = ms_queue_next(&server->connections, node);
         if (connection->has_tls_alert && h2o_socket_is_reading(connection->socket)) {

@@ -4,7 +4,7 @@
 
 static struct barrier_read *op_of(struct ms_queue_node *node)
 {
-    return MS_QUEUE_OWNER(node, struct barrier_read, node);
+    return MS_CONTAINER_OF(node, struct barrier_read, node);
 }
 
 void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum ms_read_mode mode)

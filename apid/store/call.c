@@ -70,7 +70,7 @@ void call_expire_due(struct store *store, struct ms_instant now)
     struct ms_heap_node *first;
 
     while ((first = ms_heap_first(&store->deadlines)) != NULL && first->key <= now.ns) {
-        struct store_call *call = MS_QUEUE_OWNER(first, struct store_call, timer);
+        struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
 
         call_fail(call, call->kind->timeout_status);
     }

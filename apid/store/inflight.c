@@ -9,7 +9,7 @@
 static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
     (void)table;
-    return MS_QUEUE_OWNER(node, const struct inflight_op, by_seq)->seq;
+    return MS_CONTAINER_OF(node, const struct inflight_op, by_seq)->seq;
 }
 
 int inflight_init(struct inflight *table, size_t limit)
@@ -55,7 +55,7 @@ struct inflight_op *inflight_find(const struct inflight *table, uint64_t seq)
     while (node != NULL && hash_of(&table->by_seq, node) != seq) {
         node = node->next;
     }
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct inflight_op, by_seq);
+    return node == NULL ? NULL : MS_CONTAINER_OF(node, struct inflight_op, by_seq);
 }
 
 uint64_t inflight_ack(const struct inflight *table)

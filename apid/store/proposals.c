@@ -9,7 +9,7 @@
 
 static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
-    return inflight == NULL ? NULL : MS_QUEUE_OWNER(inflight, struct store_proposal, inflight);
+    return inflight == NULL ? NULL : MS_CONTAINER_OF(inflight, struct store_proposal, inflight);
 }
 
 static void detach(struct store_call *call)

@@ -16,7 +16,7 @@ struct store_steps {
 
 static struct store_read_request *request_of(struct barrier_read *gate)
 {
-    return MS_QUEUE_OWNER(gate, struct store_read_request, gate);
+    return MS_CONTAINER_OF(gate, struct store_read_request, gate);
 }
 
 /* ---- the memory engine ----------------------------------------------------------------------- */
@@ -111,7 +111,7 @@ static struct store_read_request *next_to_step(struct store *store)
 {
     struct ms_long_read *read = ms_read_scheduler_next(&store->view.scheduler);
 
-    return read != NULL ? MS_QUEUE_OWNER(read, struct store_steps, read)->req : NULL;
+    return read != NULL ? MS_CONTAINER_OF(read, struct store_steps, read)->req : NULL;
 }
 
 static void step(struct store *store, struct store_read_request *req)
@@ -325,7 +325,7 @@ void reads_fini(struct store *store)
 
     while ((read = ms_read_scheduler_next(&store->view.scheduler)) != NULL) {
         ms_read_scheduler_remove(&store->view.scheduler, read);
-        free(MS_QUEUE_OWNER(read, struct store_steps, read));
+        free(MS_CONTAINER_OF(read, struct store_steps, read));
     }
     view_close(&store->view);
 }

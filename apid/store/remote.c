@@ -14,7 +14,7 @@
 
 static struct store_read_request *request_of(struct inflight_op *inflight)
 {
-    return inflight == NULL ? NULL : MS_QUEUE_OWNER(inflight, struct store_read_request, inflight);
+    return inflight == NULL ? NULL : MS_CONTAINER_OF(inflight, struct store_read_request, inflight);
 }
 
 /* Returns the pending read with this request id, or NULL if it was canceled or has timed out. */
@@ -271,7 +271,7 @@ void remote_on_store_lost(struct store *store)
     }
     while ((node = ms_queue_first(&store->remote.order)) != NULL) {
         struct store_read_request *req =
-            request_of(MS_QUEUE_OWNER(node, struct inflight_op, order));
+            request_of(MS_CONTAINER_OF(node, struct inflight_op, order));
 
         remote_detach(store, req);
         barrier_add(&store->barrier, &req->gate, BARRIER_FOR_STORE, 0);

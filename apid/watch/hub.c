@@ -27,7 +27,7 @@ static bool has_key(const struct watch *watch, const struct ms_kv *kv)
 static struct watch *next_of_key(struct ms_hash_node *node, const struct ms_kv *kv)
 {
     for (; node != NULL; node = node->next) {
-        struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_key);
+        struct watch *watch = MS_CONTAINER_OF(node, struct watch, by_key);
 
         if (has_key(watch, kv)) {
             return watch;
@@ -135,7 +135,7 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
 
 static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
 {
-    dispatch_to_watch(ctx, MS_QUEUE_OWNER(node, struct watch_interval, node)->watch);
+    dispatch_to_watch(ctx, MS_CONTAINER_OF(node, struct watch_interval, node)->watch);
     return true;
 }
 
@@ -145,7 +145,7 @@ static void close_revision(struct watch_hub *hub)
     struct ms_queue_node *node;
 
     while ((node = ms_queue_first(&hub->open)) != NULL) {
-        struct message *message = MS_QUEUE_OWNER(node, struct message, node);
+        struct message *message = MS_CONTAINER_OF(node, struct message, node);
 
         message->watch->open = NULL;
         message_ready(message);
@@ -197,7 +197,7 @@ static void notify_waiting(struct watch_hub *hub)
     struct ms_queue_node *node;
 
     while (hub->is_ready && (node = ms_queue_first(&hub->waiting)) != NULL) {
-        struct watch_stream *stream = MS_QUEUE_OWNER(node, struct watch_stream, waiting);
+        struct watch_stream *stream = MS_CONTAINER_OF(node, struct watch_stream, waiting);
 
         ms_queue_remove(node);
         stream->calls->on_ready(stream->ctx);

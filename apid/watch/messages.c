@@ -218,7 +218,7 @@ bool messages_send_next(struct watch_hub *hub)
     if (node == NULL) {
         return false;
     }
-    message = MS_QUEUE_OWNER(node, struct message, node);
+    message = MS_CONTAINER_OF(node, struct message, node);
     unqueue(message);
     hub->sending = message->stream;
     send_message(hub, message);
@@ -235,7 +235,7 @@ void messages_discard(struct watch_stream *stream, int64_t id)
         stream->hub->sending = NULL;
     }
     while (node != NULL) {
-        struct message *message = MS_QUEUE_OWNER(node, struct message, stream_node);
+        struct message *message = MS_CONTAINER_OF(node, struct message, stream_node);
 
         node = ms_queue_next(&stream->messages, node);
         if (id == WATCH_ALL || message->id == id) {

@@ -73,7 +73,7 @@ void *slab_alloc(struct slab *slab, size_t size_bytes)
         return malloc(size_bytes);
     }
     node = ms_queue_first(&slab->blocks[size]);
-    block = node != NULL ? MS_QUEUE_OWNER(node, struct block, node) : create();
+    block = node != NULL ? MS_CONTAINER_OF(node, struct block, node) : create();
     if (block == NULL) {
         return NULL;
     }

@@ -7,12 +7,12 @@
 
 static struct watch *watch_of(struct ms_queue_node *node)
 {
-    return MS_QUEUE_OWNER(node, struct watch, node);
+    return MS_CONTAINER_OF(node, struct watch, node);
 }
 
 static struct watch_stream *stream_of(struct ms_queue_node *node)
 {
-    return MS_QUEUE_OWNER(node, struct watch_stream, node);
+    return MS_CONTAINER_OF(node, struct watch_stream, node);
 }
 
 /* ---- watches --------------------------------------------------------------------------------- */
@@ -138,7 +138,7 @@ static void serve_progress_requests(struct watch_hub *hub)
     struct ms_queue_node *node = ms_queue_first(&hub->progress_requests);
 
     while (node != NULL && dispatched_revision(hub) >= watch_revision(hub)) {
-        struct watch_stream *stream = MS_QUEUE_OWNER(node, struct watch_stream, progress_request);
+        struct watch_stream *stream = MS_CONTAINER_OF(node, struct watch_stream, progress_request);
         const struct watch all = {.stream = stream, .id = WATCH_ALL};
         struct message *message;
 

@@ -15,7 +15,7 @@ static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
 
 static uint64_t hash_by_id(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
-    const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_id);
+    const struct watch *watch = MS_CONTAINER_OF(node, const struct watch, by_id);
 
     (void)table;
     return hash_id(watch->stream, watch->id);
@@ -23,7 +23,7 @@ static uint64_t hash_by_id(const struct ms_hash_table *table, const struct ms_ha
 
 static uint64_t hash_by_key(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
-    const struct watch *watch = MS_QUEUE_OWNER(node, const struct watch, by_key);
+    const struct watch *watch = MS_CONTAINER_OF(node, const struct watch, by_key);
 
     return ms_hash_table_hash(table, watch->data, watch->key_bytes);
 }
@@ -42,7 +42,7 @@ struct watch *watches_find(const struct watch_stream *stream, int64_t id)
     struct ms_hash_node *node = ms_hash_table_find(&stream->hub->by_id, hash_id(stream, id));
 
     for (; node != NULL; node = node->next) {
-        struct watch *watch = MS_QUEUE_OWNER(node, struct watch, by_id);
+        struct watch *watch = MS_CONTAINER_OF(node, struct watch, by_id);
 
         if (watch->stream == stream && watch->id == id) {
             return watch;

@@ -72,7 +72,7 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
     if (scheduler->count == 0) {
         return NULL;
     }
-    oldest = MS_QUEUE_OWNER(ms_queue_first(&scheduler->by_age), struct ms_long_read, age_node);
+    oldest = MS_CONTAINER_OF(ms_queue_first(&scheduler->by_age), struct ms_long_read, age_node);
     scheduler->is_for_oldest = !scheduler->is_for_oldest;
     if (scheduler->is_for_oldest || scheduler->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
         return oldest;
@@ -80,7 +80,7 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
     node = ms_queue_first(&scheduler->round_robin);
     ms_queue_remove(node);
     ms_queue_append(&scheduler->round_robin, node);
-    return MS_QUEUE_OWNER(node, struct ms_long_read, round_robin_node);
+    return MS_CONTAINER_OF(node, struct ms_long_read, round_robin_node);
 }
 
 int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_read *read,

@@ -36,7 +36,7 @@ int lease_table_create(struct lease_table **out)
 static void free_lease(void *ctx, struct ms_hash_node *node)
 {
     (void)ctx;
-    free(MS_QUEUE_OWNER(node, struct lease, node.link));
+    free(MS_CONTAINER_OF(node, struct lease, node.link));
 }
 
 void lease_table_destroy(struct lease_table *lease_table)
@@ -63,7 +63,7 @@ static struct lease *find(const struct lease_table *lease_table, uint64_t id)
 {
     struct ms_id_node *node = ms_hash_table_find_id(&lease_table->by_id, id);
 
-    return node == NULL ? NULL : MS_QUEUE_OWNER(node, struct lease, node);
+    return node == NULL ? NULL : MS_CONTAINER_OF(node, struct lease, node);
 }
 
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id)
@@ -80,7 +80,7 @@ static void on_each(void *ctx, struct ms_hash_node *node)
 {
     const struct each *each = ctx;
 
-    each->visit(each->ctx, MS_QUEUE_OWNER(node, struct lease, node.link));
+    each->visit(each->ctx, MS_CONTAINER_OF(node, struct lease, node.link));
 }
 
 void lease_table_each(const struct lease_table *lease_table,

@@ -36,7 +36,7 @@ struct rocks_change_item *rocks_change_item_create(const struct engine_change *c
 static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
     (void)table;
-    return MS_QUEUE_OWNER(node, const struct rocks_change_item, by_key)->hash;
+    return MS_CONTAINER_OF(node, const struct rocks_change_item, by_key)->hash;
 }
 
 int rocks_change_map_init(struct rocks_change_map *map)
@@ -60,7 +60,7 @@ static struct rocks_change_item *lookup(const struct rocks_change_map *map, uint
 {
     for (struct ms_hash_node *node = ms_hash_table_find(&map->by_key, hash); node != NULL;
          node = node->next) {
-        struct rocks_change_item *item = MS_QUEUE_OWNER(node, struct rocks_change_item, by_key);
+        struct rocks_change_item *item = MS_CONTAINER_OF(node, struct rocks_change_item, by_key);
 
         if (item->hash == hash && item->change.kv.key_bytes == key_bytes &&
             memcmp(item->data, key, key_bytes) == 0) {

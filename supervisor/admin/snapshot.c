@@ -138,7 +138,7 @@ static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage st
     struct ms_queue_node *node = ms_queue_first(&admin->clients);
 
     while (node != NULL) {
-        struct client *client = MS_QUEUE_OWNER(node, struct client, node);
+        struct client *client = MS_CONTAINER_OF(node, struct client, node);
 
         /* Advance first, because a failed send closes the client. */
         node = ms_queue_next(&admin->clients, node);

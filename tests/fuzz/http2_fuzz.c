@@ -157,7 +157,7 @@ static void run_iteration(int fd, bool reads)
     while (reads && recv(fd, bytes, sizeof(bytes), MSG_DONTWAIT) > 0) {
     }
     if (!ms_queue_is_empty(&calls)) {
-        struct call *call = MS_QUEUE_OWNER(ms_queue_first(&calls), struct call, node);
+        struct call *call = MS_CONTAINER_OF(ms_queue_first(&calls), struct call, node);
 
         if (!call->streams) {
             finish(call);

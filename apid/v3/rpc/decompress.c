@@ -83,5 +83,5 @@ struct rpc *decompress_next_waiter(struct v3 *v3)
         return NULL;
     }
     ms_queue_remove(node);
-    return MS_QUEUE_OWNER(node, struct rpc, decompress_wait);
+    return MS_CONTAINER_OF(node, struct rpc, decompress_wait);
 }

@@ -250,7 +250,7 @@ void requests_resume(struct v3 *v3)
     for (unsigned i = 0; i < ITERATION_BATCHES_MAX && (node = ms_queue_first(&v3->yielded)) != NULL;
          i++) {
         ms_queue_remove(node);
-        rpc_process_requests(MS_QUEUE_OWNER(node, struct rpc, yielded));
+        rpc_process_requests(MS_CONTAINER_OF(node, struct rpc, yielded));
     }
 }
 

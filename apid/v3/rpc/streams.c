@@ -81,7 +81,7 @@ static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
     while ((node = ms_queue_first(&unvisited)) != NULL) {
         ms_queue_remove(node);
         ms_queue_append(&v3->streams, node);
-        visit(MS_QUEUE_OWNER(node, struct rpc, stream));
+        visit(MS_CONTAINER_OF(node, struct rpc, stream));
     }
 }
 

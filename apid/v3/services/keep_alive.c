@@ -40,7 +40,7 @@ static struct renewal *oldest(const struct keepalive_stream *keepalive_stream)
 {
     struct ms_queue_node *node = ms_queue_first(&keepalive_stream->renewals);
 
-    return node != NULL ? MS_QUEUE_OWNER(node, struct renewal, node) : NULL;
+    return node != NULL ? MS_CONTAINER_OF(node, struct renewal, node) : NULL;
 }
 
 /* Cancels and frees a renewal. Returns the next renewal in the queue, or NULL. */
@@ -55,7 +55,7 @@ static struct renewal *destroy(struct renewal *renewal)
     ms_queue_remove(&renewal->node);
     renewal->keepalive_stream->rpc->v3->renewals--;
     free(renewal);
-    return next != NULL ? MS_QUEUE_OWNER(next, struct renewal, node) : NULL;
+    return next != NULL ? MS_CONTAINER_OF(next, struct renewal, node) : NULL;
 }
 
 /*

@@ -21,7 +21,7 @@ struct item {
 static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node)
 {
     (void)table;
-    return MS_QUEUE_OWNER(node, const struct item, node)->hash;
+    return MS_CONTAINER_OF(node, const struct item, node)->hash;
 }
 
 static bool holds(const struct ms_hash_table *table, const struct item *item)
@@ -116,7 +116,7 @@ struct thing {
 
 static void count_in(void *ctx, struct ms_hash_node *node)
 {
-    const struct thing *thing = MS_QUEUE_OWNER(node, struct thing, node.link);
+    const struct thing *thing = MS_CONTAINER_OF(node, struct thing, node.link);
 
     cr_assert(thing->in);
     ++*(size_t *)ctx;
