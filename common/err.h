@@ -31,7 +31,8 @@
     X(MS_EDROPPED, -17, "proposal dropped") \
     X(MS_EPERM, -18, "not permitted")       \
     X(MS_EFULL, -19, "limit reached")       \
-    X(MS_EINTR, -20, "interrupted")
+    X(MS_EINTR, -20, "interrupted")         \
+    X(MS_EVERSION, -21, "unsupported version")
 
 enum ms_status {
 #define MS_STATUS_ENUM(name, number, text) name = (number),

@@ -85,6 +85,8 @@ static void update_metrics(struct ms_metrics *metrics, const struct raft_basic_s
     ms_metrics_set(metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
     ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEADER, basic->state == RAFT_STATE_LEADER ? 1 : 0);
     ms_metrics_set(metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+    ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION, status->cluster_version);
+    ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION_MAX, status->max_cluster_version);
     ms_metrics_set(metrics, MS_METRIC_LOG_STALLED, status->log_stalled);
     ms_metrics_set(metrics, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
 }
@@ -126,6 +128,8 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->catch_up_index, inputs->catch_up_index, changed);
     REPLACE(status->lease_end_ns, inputs->lease_end.ns, changed);
     REPLACE(status->leaderless_since_ns, leaderless_since_ns, changed);
+    REPLACE(status->cluster_version, inputs->cluster_version, changed);
+    REPLACE(status->max_cluster_version, inputs->max_cluster_version, changed);
     REPLACE(status->role, role, changed);
     REPLACE(status->is_learner, basic->is_learner ? 1u : 0u, changed);
     REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);

@@ -192,6 +192,7 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
     case MS_ENOENT:
     case MS_EPERM:
     case MS_EUNAVAILABLE:
+    case MS_EVERSION:
         return MS_EXIT_CANNOT_RUN;
     case MS_ENOSPC:
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_SPACE;

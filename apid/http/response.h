@@ -65,6 +65,7 @@
       "a key has the same name as this member; delete the key first, with PATCH / and null")  \
     X(COMPACTED, 410, "the requested revision has been compacted")                            \
     X(CONDITION_FAILED, 412, "the If-Match or If-None-Match condition failed")                \
+    X(CLUSTER_VERSION, 501, "the request requires a later cluster version")                   \
     X(TOO_LARGE, 413, "the request is too large; see --max-request-bytes")                    \
     X(PATCH_LENGTH, 413, "the JSON object has more than 1000 names")                          \
     X(KEY_TOO_LONG, 414, "the key is longer than 8192 bytes")                                 \

@@ -66,6 +66,8 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_BUSY;
     case STORE_TOO_LARGE:
         return API_ERROR_TOO_LARGE;
+    case STORE_CLUSTER_VERSION:
+        return API_ERROR_CLUSTER_VERSION;
     case STORE_NO_LEADER:
         return API_ERROR_NO_LEADER;
     case STORE_REMOVED:

@@ -58,6 +58,8 @@ enum store_status status_of_reject_reason(uint32_t reason)
         return STORE_LOG_FULL;
     case MS_REJECTED_TOO_LARGE:
         return STORE_TOO_LARGE;
+    case MS_REJECTED_VERSION:
+        return STORE_CLUSTER_VERSION;
     case MS_REJECTED_REMOVED:
         return STORE_REMOVED;
     default:

@@ -52,6 +52,7 @@ enum store_status {
     /* With the following statuses, the call had no effect. */
     STORE_BUSY, /* too many calls are pending */
     STORE_TOO_LARGE,
+    STORE_CLUSTER_VERSION, /* the command requires a later cluster version */
     STORE_NO_LEADER,
     STORE_REMOVED, /* this node has been removed from the cluster */
     STORE_LOG_FULL,

@@ -120,6 +120,7 @@ enum ms_reject_reason {
     /* this node was removed, so no copy of the proposal will get a result */
     MS_REJECTED_REMOVED = 5,
     MS_REJECTED_RETRY_LATER = 6, /* resend the proposal after the next PROPOSALS_LOST message */
+    MS_REJECTED_VERSION = 7,     /* the command is not valid in the current cluster version */
 };
 
 /* PROPOSE_REJECTED: this copy of the proposal did not enter the log. */
@@ -285,6 +286,7 @@ struct ms_apply_state {
     raft_index applied;
     raft_term applied_term;
     uint64_t revision;
+    uint64_t cluster_version;
 };
 
 /*
@@ -311,6 +313,7 @@ struct ms_apply_conf {
 struct ms_apply_done {
     raft_index applied;
     uint64_t revision;
+    uint64_t cluster_version;
 };
 
 /*

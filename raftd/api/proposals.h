@@ -53,9 +53,16 @@ bool proposals_is_full(const struct proposals *proposals);
 /* Returns true if the batch contains no commands. */
 bool proposals_is_empty(const struct proposals *proposals);
 
-/* Copies a command into the batch, which must not be full. Returns MS_OK or MS_ENOMEM. */
-int proposals_add(struct proposals *proposals, struct api_client_ref from,
-                  const struct ms_propose *propose, const uint8_t *command, size_t len_bytes);
+/*
+ * Copies a command into private memory, so that it can be checked before proposals_add(). Returns
+ * the copy, which is valid until the next call, or NULL if memory is exhausted.
+ */
+const uint8_t *proposals_stage(struct proposals *proposals, const uint8_t *command,
+                               size_t len_bytes);
+
+/* Adds the command that was staged last to the batch, which must not be full. */
+void proposals_add(struct proposals *proposals, struct api_client_ref from,
+                   const struct ms_propose *propose, size_t len_bytes);
 
 /*
  * Proposes the whole batch to the core and empties it. Returns MS_EAGAIN if the core cannot accept

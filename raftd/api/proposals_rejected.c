@@ -63,7 +63,8 @@ static bool is_reason(uint8_t number)
     case MS_REJECTED_TOO_LARGE:
     case MS_REJECTED_RETRY_LATER:
         return true;
-    /* Invalid in a peer message: a node sends this reason only to its own apids. */
+    /* Invalid in a peer message: a node sends these reasons only to its own apids. */
+    case MS_REJECTED_VERSION:
     case MS_REJECTED_REMOVED:
         break;
     }

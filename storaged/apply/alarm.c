@@ -189,7 +189,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         grows_store = true;
         break;
     case MS_COMMAND_OP:
-        /* An operation that cannot be decoded is rejected later as invalid. */
+        /* An invalid operation is rejected later. */
         grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
                       ms_op_tree_has_put(&step->apply->tree);
         break;
@@ -203,6 +203,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_EXPIRE:
     case MS_COMMAND_LEASE_CHECKPOINT:
     case MS_COMMAND_ALARM:
+    case MS_COMMAND_CLUSTER_VERSION:
         changes = false;
         break;
     }

@@ -71,6 +71,8 @@ enum v3_error v3_error_of_store(enum store_status status)
         return V3_ERROR_BUSY;
     case STORE_TOO_LARGE:
         return V3_ERROR_TOO_LARGE;
+    case STORE_CLUSTER_VERSION:
+        return V3_ERROR_NOT_CAPABLE;
     case STORE_NO_LEADER:
         return V3_ERROR_NO_LEADER;
     case STORE_LOG_FULL:

@@ -69,6 +69,7 @@ enum v3_code {
       "etcdserver: re-configuration failed due to not enough started members")                     \
     X(BAD_TRANSFEREE, FAILED_PRECONDITION, "etcdserver: bad leader transferee")                    \
     X(NOT_LEADER, FAILED_PRECONDITION, "etcdserver: not leader")                                   \
+    X(NOT_CAPABLE, FAILED_PRECONDITION, "etcdserver: not capable")                                 \
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
     X(UNIMPLEMENTED, UNIMPLEMENTED, "etcdserver: unimplemented")                        \

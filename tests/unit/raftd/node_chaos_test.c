@@ -82,7 +82,7 @@ static void step(struct world *world, bool raftd_dies)
     case 1:
     case 2:
         for (uint64_t i = choose(20); i > 0; i--) {
-            (void)api_propose_sized(world, (uint32_t)choose(2), 48 + choose(6000));
+            (void)api_propose_sized(world, (uint32_t)choose(2), 49 + choose(6000));
         }
         break;
     case 3:

@@ -298,7 +298,7 @@ Test(command, kind_must_match_format)
     data[0] = MS_COMMAND_FORMAT_BODY;
     data[1] = MS_COMMAND_PUT;
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
-    data[1] = MS_COMMAND_ALARM + 1;
+    data[1] = MS_COMMAND_KIND_MAX + 1;
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
     data[1] = MS_COMMAND_LEASE_RENEW;
     data[32] = 1; /* a nonzero revision is invalid in format 2 */

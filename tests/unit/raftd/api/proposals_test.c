@@ -21,7 +21,10 @@ static int add(struct proposals *proposals, struct api_client_ref from, uint64_t
 
     cr_assert_not_null(command);
     memset(command, (int)seq, len_bytes);
-    rc = proposals_add(proposals, from, &propose, command, len_bytes);
+    rc = proposals_stage(proposals, command, len_bytes) == NULL ? MS_ENOMEM : MS_OK;
+    if (rc == MS_OK) {
+        proposals_add(proposals, from, &propose, len_bytes);
+    }
     free(command); /* The batch has its own copy. */
     return rc;
 }

@@ -298,19 +298,18 @@ Test(apply, old_entries_are_skipped_and_gaps_are_rejected)
     machine_fini(&m);
 }
 
-/* Empty entries, configuration changes and undecodable commands only advance the applied index. */
+/* Empty entries and configuration changes only advance the applied index. */
 Test(apply, entries_without_a_command_only_advance_the_index)
 {
     static const uint8_t nonsense[60] = {9, 9, 9};
     const struct apply_entry entries[] = {
         {.index = 1, .term = 3, .type = MS_ENTRY_NORMAL},
         {.index = 2, .term = 3, .type = MS_ENTRY_CONF_CHANGE_V2, .data = nonsense, .len_bytes = 5},
-        {.index = 3, .term = 4, .type = MS_ENTRY_NORMAL, .data = nonsense, .len_bytes = 60},
-        {.index = 4, .term = 5, .type = MS_ENTRY_NORMAL, .data = nonsense, .len_bytes = 1},
+        {.index = 3, .term = 4, .type = MS_ENTRY_CONF_CHANGE, .data = nonsense, .len_bytes = 60},
+        {.index = 4, .term = 5, .type = MS_ENTRY_NORMAL},
     };
     struct machine m;
     struct apply_result results[4];
-    struct apply_counters counters;
     struct ms_store_meta meta;
     size_t count = 99;
 
@@ -321,8 +320,6 @@ Test(apply, entries_without_a_command_only_advance_the_index)
     cr_assert_eq(meta.applied, 4);
     cr_assert_eq(meta.applied_term, 5);
     cr_assert_eq(meta.revision, 1);
-    apply_counters(m.apply, &counters);
-    cr_assert_eq(counters.undecodable, 2);
     machine_fini(&m);
 }
 

@@ -208,9 +208,6 @@ Test(apply_op, changes_of_a_transaction_are_in_order)
 static void run_rejected(struct machine *m)
 {
     static struct ms_op many[MS_TXN_OPS_MAX + 1];
-    struct ms_op deep[MS_TXN_DEPTH_MAX + 1];
-    struct ms_command command = {.id = {CLIENT_ID, 1000}, .ack_seq = 1, .kind = MS_COMMAND_OP};
-    struct apply_result result;
     uint64_t hash = 0;
     uint64_t after = 0;
 
@@ -220,19 +217,6 @@ static void run_rejected(struct machine *m)
         many[i] = (struct ms_op)RANGE("k", "");
     }
     expect_txn(m, "code 12", many, MS_TXN_OPS_MAX + 1);
-    command.body = (const uint8_t *)"garbage that is no operation";
-    command.body_bytes = 28;
-    result = fixture_apply(m->engine, m->apply, &command);
-    cr_assert_eq(result.code, MS_RESULT_INVALID);
-    cr_assert_eq(result.id.seq, 1000);
-    /* An operation nested deeper than the decoder allows is invalid. */
-    for (size_t i = 0; i <= MS_TXN_DEPTH_MAX; i++) {
-        deep[i] = (struct ms_op){.kind = MS_OP_TXN};
-        if (i > 0) {
-            deep[i].txn.success = (struct ms_op_list){&deep[i - 1], 1};
-        }
-    }
-    expect(m, &deep[MS_TXN_DEPTH_MAX], "code 3");
     fixture_apply(m->engine, m->apply,
                   &(struct ms_command){.kind = MS_COMMAND_COMPACT, .revision = 2});
     EXPECT(m, "put 3", PUT("k", "w"));

@@ -77,13 +77,10 @@ static void side_close(struct side *side)
 /* Encodes the command as a log entry in `sent`, where it is kept for resending. */
 static void encode(struct reference_command *wanted, struct sent *sent)
 {
-    static const uint8_t garbage[] = {MS_OP_TXN, 0, 0, 0, 255, 255, 255, 255, 1};
     struct ms_command *command = &wanted->command;
 
     if (command->kind == MS_COMMAND_OP) {
-        command->body = garbage;
-        command->body_bytes =
-            wanted->op == NULL ? sizeof(garbage) : ms_op_encoded_bytes(wanted->op);
+        command->body_bytes = ms_op_encoded_bytes(wanted->op);
     }
     sent->len_bytes = ms_command_encoded_bytes(command);
     free(sent->data);
@@ -274,7 +271,6 @@ static void expect_variety(const struct pair *pair)
     static const enum ms_result_code wanted[] = {MS_RESULT_OK,
                                                  MS_RESULT_NOT_FOUND,
                                                  MS_RESULT_CONDITION_FAILED,
-                                                 MS_RESULT_INVALID,
                                                  MS_RESULT_ALREADY_ACKED,
                                                  MS_RESULT_KEY_NOT_FOUND,
                                                  MS_RESULT_COMPACTED,

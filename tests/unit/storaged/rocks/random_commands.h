@@ -365,10 +365,8 @@ static inline void random_command(struct random_commands *random, struct referen
             random_txn(random, true, 0, op);
         } else if (kind < 993) {
             random_op(random, false, 0, op);
-        } else if (kind < 999) {
-            random_txn(random, false, 0, op);
         } else {
-            out->op = NULL; /* The caller encodes a malformed body. */
+            random_txn(random, false, 0, op);
         }
     }
 }

@@ -241,10 +241,7 @@ static inline enum ms_result_code reference_check_alarms(const struct reference 
 
 /* ---- deduplication ------------------------------------------------------------------------- */
 
-/*
- * A generated command. For MS_COMMAND_OP, `op` is the decoded body, or NULL if the body is
- * malformed.
- */
+/* A generated command. For MS_COMMAND_OP, `op` is the decoded body. */
 struct reference_command {
     struct ms_command command;
     const struct ms_op *op;
@@ -270,10 +267,11 @@ static inline enum ms_result_code reference_execute(struct reference *reference,
     case MS_COMMAND_COMPACT:
         return reference_compact(reference, command->revision);
     case MS_COMMAND_OP:
-        return wanted->op == NULL ? MS_RESULT_INVALID
-                                  : reference_op(reference, wanted->op, seed_of);
+        return reference_op(reference, wanted->op, seed_of);
     case MS_COMMAND_ALARM:
         reference_alarm(reference, command);
+        return MS_RESULT_OK;
+    case MS_COMMAND_CLUSTER_VERSION:
         return MS_RESULT_OK;
     case MS_COMMAND_LEASE_GRANT:
     case MS_COMMAND_LEASE_REVOKE:

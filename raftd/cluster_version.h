@@ -1,0 +1,74 @@
+/*
+ * Raises the cluster version (common/version.h), and keeps commands of later versions out of the
+ * log.
+ *
+ * A member that allows a later version than the current one reports that to the leader on every
+ * tick. The leader proposes the lowest version that any member allows, including learners. A report
+ * expires after an election timeout, so a member that is down or was rolled back holds the version
+ * back.
+ *
+ * Each node checks only the commands of its own workers. The leader need not check forwarded
+ * commands, because the sender has applied the version that they require.
+ */
+#ifndef METASTORE_RAFTD_CLUSTER_VERSION_H
+#define METASTORE_RAFTD_CLUSTER_VERSION_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/conf_state.h"
+#include "common/config/config.h"
+#include "common/kv/op.h"
+#include "raftd/core/raft.h"
+#include "raftd/peer/peers.h"
+
+struct cluster_version_report {
+    node_id member;
+    uint32_t allowed;
+    struct ms_instant expires_at;
+};
+
+/* The node sets the first four fields, which are borrowed. All other fields start as zero. */
+struct cluster_version {
+    const struct ms_config *config;
+    const struct peers_network *network;
+    const struct raft_basic_status *basic;
+    const struct ms_conf_state *conf;
+
+    uint32_t current; /* The highest version that storaged has reported, or 0 before its report. */
+    node_id leader;   /* The leader as of the last cluster_version_run(). */
+    struct ms_instant leader_since;
+    struct ms_instant next_report_at;
+    struct ms_instant next_proposal_at;
+    struct cluster_version_report reports[MS_STATUS_MEMBERS_MAX];
+    struct ms_op_tree scratch;
+};
+
+/* Returns the highest cluster version that this build and --max-cluster-version allow. */
+uint32_t cluster_version_allowed(const struct cluster_version *version);
+
+/* Records the cluster version that storaged has applied. Ignores a version that is not higher. */
+void cluster_version_applied(struct cluster_version *version, uint64_t applied);
+
+/*
+ * Checks an encoded command from an apid or from storaged, which must be in private memory.
+ *
+ *   MS_OK        the command may be proposed
+ *   MS_EAGAIN    the command requires a later version, which a new leader may be about to set
+ *   MS_EVERSION  the command requires a later version
+ *   MS_ECORRUPT  the command is malformed, or only raftd may propose it
+ */
+int cluster_version_check_command(struct cluster_version *version, const uint8_t *data,
+                                  size_t len_bytes, struct ms_instant now);
+
+/* Handles a PEERS_CONTROL_CLUSTER_VERSION message. Returns MS_EPROTO if it is malformed. */
+int cluster_version_handle_report(struct cluster_version *version, node_id from,
+                                  const uint8_t *data, size_t len_bytes, struct ms_instant now);
+
+/*
+ * Reports the allowed version to the leader if a report is due. On the leader, returns the version
+ * that must be proposed now. Returns 0 if there is nothing to propose.
+ */
+uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant now);
+
+#endif
