@@ -2,7 +2,7 @@
 # Mutation testing: injects one bug at a time, and checks that a seeded test program detects it.
 #
 #   run.sh --cc "COMPILE" --link "LINK" [--libs "LIBS"] [--from DIR] [--args "ARGS"] [--seeds N]
-#          [--timeout S] [--only "NAME..."] OBJECT...
+#          [--timeout S] [--only "NAME..."] [--unit DIR] OBJECT...
 #
 # The OBJECTs make up the test program. The mutated source file is compiled with COMPILE and replaces
 # its object. It is linked first, so that it also overrides a member of an archive.
@@ -14,12 +14,16 @@
 #   - "--- FILE", followed by text that occurs exactly once in FILE;
 #   - "+++", followed by the replacement text.
 #
+# With --unit, each mutation names the unit test that must detect it, as "@@ FILE SUITE/TEST". FILE is
+# relative to tests/unit/ and lacks "_test.c". TEST may contain wildcards. DIR holds the objects of
+# the unit tests, which are linked before the OBJECTs.
+#
 # The script prints a table. It exits with status 1 if a mutation is not detected, does not apply or
 # does not compile. A failing seed counts as a detection only if the unchanged code passes it.
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
-cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only=""
+cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only="" unit=""
 while [ $# -gt 0 ]; do
     case $1 in
     --cc) cc=$2; shift 2 ;;
@@ -30,12 +34,13 @@ while [ $# -gt 0 ]; do
     --seeds) seeds=$2; shift 2 ;;
     --timeout) timeout=$2; shift 2 ;;
     --only) only=$2; shift 2 ;;
+    --unit) unit=$2; shift 2 ;;
     *) break ;;
     esac
 done
 objects=("$@")
 if [ -z "$cc" ] || [ -z "$link" ] || [ ${#objects[@]} -eq 0 ]; then
-    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only NAMES] OBJECT..." >&2
+    echo "usage: run.sh --cc COMPILE --link LINK [--libs LIBS] [--from DIR] [--args ARGS] [--seeds N] [--timeout S] [--only NAMES] [--unit DIR] OBJECT..." >&2
     exit 2
 fi
 work=$(mktemp -d)
@@ -71,6 +76,33 @@ passes_unchanged() {
     ) 9>"$key.lock"
 }
 
+# Links unit test file $2 with the objects after $3, and runs its tests that match $3 in directory
+# $1. Returns 1 if a test fails, and 2 if the program cannot be linked.
+run_unit_test() {
+    local dir=$1 file=$2 filter=$3 helper helpers=()
+    shift 3
+    for helper in "tests/unit/${file%%/*}"/*.c; do
+        helper=${helper#tests/unit/}
+        case $helper in *_test.c | *'*'*) ;; *) helpers+=("$unit/${helper%.c}.o") ;; esac
+    done
+    # shellcheck disable=SC2086
+    $link -o "$dir/test" "$unit/${file}_test.o" "${helpers[@]}" "$@" $libs >"$dir/output" 2>&1 || return 2
+    TMPDIR=$dir MS_SEED=$first timeout -k 5 "$timeout" "$dir/test" --jobs 1 --fail-fast \
+        --filter "$filter" >"$dir/output" 2>&1 || return 1
+}
+
+# Prints the result of the compiled mutation $1, which names a unit test.
+run_unit_mutation() {
+    local dir=$work/$1 file filter state=missed started=$SECONDS
+    read -r file filter < <(sed -n 's/^@@ //p' "$from/$1.mutation")
+    run_unit_test "$dir" "$file" "$filter" "$dir/mutated.o" "${objects[@]}"
+    case $? in
+    1) run_unit_test "$dir" "$file" "$filter" "${objects[@]}" && state=caught || state=always ;;
+    2) state=unlinkable ;;
+    esac
+    echo "$state $filter $first $((SECONDS - started))"
+}
+
 # Builds and runs one mutation. Writes one line to its result file: state, invariant, seed, seconds.
 run_mutation() {
     local name=$1 dir=$work/$1 file object program_objects=() started elapsed status last state test_args
@@ -82,6 +114,10 @@ run_mutation() {
     fi
     if ! $cc -c -o "$dir/mutated.o" "$dir/mutated.c" >"$dir/output" 2>&1; then
         echo "uncompilable - - 0" >"$dir/result"
+        return
+    fi
+    if [ -n "$unit" ]; then
+        run_unit_mutation "$name" >"$dir/result"
         return
     fi
     program_objects=("$dir/mutated.o")
@@ -125,7 +161,7 @@ done
 
 # Link the unchanged program, for passes_unchanged().
 # shellcheck disable=SC2086 # $link and $libs each hold several words.
-if ! $link -o "$work/unchanged" "${objects[@]}" $libs; then
+if [ -z "$unit" ] && ! $link -o "$work/unchanged" "${objects[@]}" $libs; then
     echo "run.sh: cannot link the unchanged test program" >&2
     exit 1
 fi
