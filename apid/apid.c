@@ -93,6 +93,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
     struct ms_instant now = ms_clock_now();
 
     if (store_prepare_sleep(apid->store)) {
+        wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
         wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
         wait_ms = min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
         wait_ms = min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
@@ -102,6 +103,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
     }
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
+    store_check_outage(apid->store, now);
     v3_pump(&apid->v3, now);
     watch_pump(apid->watches, now);
     store_pump(apid->store, now);

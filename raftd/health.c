@@ -4,6 +4,8 @@
  */
 #include "raftd/health.h"
 
+#include <sys/param.h>
+
 #include "common/clock.h"
 #include "common/log.h"
 
@@ -155,7 +157,18 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
         return false;
     }
     health->silent_ticks = 0;
+    health_record_commit(health, message->commit);
     return true;
+}
+
+void health_record_commit(struct health *health, raft_index index)
+{
+    health->leader_commit = MAX(health->leader_commit, index);
+}
+
+raft_index health_cluster_commit(const struct health *health)
+{
+    return MAX(health->leader_commit, health->basic->commit);
 }
 
 /* A peer without a slot takes the slot with the oldest contact time. */

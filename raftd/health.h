@@ -32,8 +32,9 @@ struct health {
     raft_index commit;     /* Commit index at the last tick. */
     /* Ticks for which entries were pending and the commit index did not advance. */
     uint64_t waiting_ticks;
-    bool quorum_stalled;   /* True if waiting_ticks exceeds its limit. */
-    raft_term leader_term; /* Term of the last known leader. */
+    raft_index leader_commit; /* Highest commit index that a leader has announced. */
+    bool quorum_stalled;      /* True if waiting_ticks exceeds its limit. */
+    raft_term leader_term;    /* Term of the last known leader. */
     /* Local commit index at the time when the leader of leader_term became known. */
     raft_index local_index_min;
     raft_term diverged_term; /* Term whose leader conflicts with locally applied entries, or 0. */
@@ -56,6 +57,12 @@ void health_leader_changed(struct health *health);
  */
 bool health_check_leader_message(struct health *health, const struct raft_message *message,
                                  raft_index applied);
+
+/* Records that a leader has committed `index`, even if this node cannot store that entry yet. */
+void health_record_commit(struct health *health, raft_index index);
+
+/* Returns the highest index that any member is known to have committed. */
+raft_index health_cluster_commit(const struct health *health);
 
 /* Records that a Raft message from the peer arrived. */
 void health_record_contact(struct health *health, node_id peer, struct ms_instant now);

@@ -126,6 +126,8 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->first_index, inputs->log_first_index, changed);
     REPLACE(status->last_index, basic->last_index, changed);
     REPLACE(status->catch_up_index, inputs->catch_up_index, changed);
+    REPLACE(status->cluster_commit, inputs->cluster_commit, changed);
+    REPLACE(status->lags_without_space, inputs->lags_without_space ? 1u : 0u, changed);
     REPLACE(status->lease_end_ns, inputs->lease_end.ns, changed);
     REPLACE(status->leaderless_since_ns, leaderless_since_ns, changed);
     REPLACE(status->cluster_version, inputs->cluster_version, changed);

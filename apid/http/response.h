@@ -77,6 +77,7 @@
     X(REMOVED, 503, "this member was removed from the cluster; the request was not applied")  \
     X(BUSY, 503, "too many requests are in progress; the request was not applied")            \
     X(NO_STORE, 503, "the store is not available")                                            \
+    X(HALTED, 503, "this member has stopped serving; see /readyz and use another member")     \
     X(WRITE_TIMEOUT, 504, "request timed out; the outcome is unknown")                        \
     X(WRITE_REMOVED, 504, "this member was removed from the cluster; the outcome is unknown") \
     X(MEMBER_UNKNOWN, 504, "raftd restarted during the request; the outcome is unknown")      \

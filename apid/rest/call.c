@@ -78,6 +78,8 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_MEMORY_FULL;
     case STORE_LAGGING_NO_SPACE:
         return API_ERROR_LAGS_FULL;
+    case STORE_HALTED:
+        return API_ERROR_HALTED;
     case STORE_CLOSED:
         return API_ERROR_NO_STORE;
     case STORE_READ_TIMEOUT:

@@ -21,6 +21,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
 
     store_get_health(rest->store, now, &store);
     state = (struct health_state){
+        .outage = store_outage(rest->store),
         .memory_full = store.is_full && in_memory,
         /* With RocksDB, a full store means that the disk is full. */
         .log_full = store.is_full && !in_memory,

@@ -18,6 +18,9 @@
 #include "apid/rest/private.h"
 #include "common/decimal.h"
 
+/* Buffer size for an error that contains the description of an outage. */
+#define OUTAGE_TEXT_BYTES 256
+
 struct event_stream {
     struct call call;
     struct watch_stream stream;
@@ -113,17 +116,43 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     finish(event_stream);
 }
 
+/* Responds with 503 to a watch that cannot start because of an outage. */
+static void reject_for_outage(const struct call *call, enum ms_outage outage)
+{
+    char text[OUTAGE_TEXT_BYTES];
+    const int len_bytes =
+        snprintf(text, sizeof(text), "{\"error\":\"%s\",\"code\":503}\n", ms_outage_text(outage));
+    const struct response response = {.status = 503,
+                                      .type = RESPONSE_JSON,
+                                      .body = text,
+                                      .body_bytes = (size_t)len_bytes,
+                                      .retry_after = true};
+
+    call_respond(call, &response);
+}
+
 static void on_end(void *ctx, enum watch_end reason)
 {
     struct event_stream *event_stream = ctx;
+    const enum ms_outage outage = store_outage(event_stream->call.rest->store);
+    char text[OUTAGE_TEXT_BYTES];
 
-    (void)reason;
-    if (event_stream->headers_sent) {
-        finish(event_stream);
-    } else {
+    if (!event_stream->headers_sent) {
         watch_stream_fini(&event_stream->stream);
-        call_reject(&event_stream->call, API_ERROR_BUSY);
+        if (reason == WATCH_END_OUTAGE) {
+            reject_for_outage(&event_stream->call, outage);
+        } else {
+            call_reject(&event_stream->call, API_ERROR_BUSY);
+        }
+        return;
     }
+    if (reason == WATCH_END_OUTAGE) {
+        (void)snprintf(text, sizeof(text),
+                       "event: error\ndata: {\"error\":\"%s\",\"code\":503}\n\n",
+                       ms_outage_text(outage));
+        send_text(event_stream, text);
+    }
+    finish(event_stream);
 }
 
 static size_t unsent(const void *ctx)
@@ -238,14 +267,20 @@ void watch_start(const struct call *call)
         call_reject(call, API_ERROR_BAD_EVENT_ID);
         return;
     }
+    if (store_outage(call->rest->store) != MS_OUTAGE_NONE) {
+        reject_for_outage(call, store_outage(call->rest->store));
+        return;
+    }
     if (http_is_head(call->exchange)) {
         call_respond(call, &event_headers);
         return;
     }
     event_stream = http_stream(call->exchange, sizeof(*event_stream), &events);
     event_stream->call = resumed;
-    event_stream->stream = (struct watch_stream){
-        .calls = &watch_calls, .ctx = event_stream, .interval = WATCH_INTERVAL_KEEPALIVE};
+    event_stream->stream = (struct watch_stream){.calls = &watch_calls,
+                                                 .ctx = event_stream,
+                                                 .interval = WATCH_INTERVAL_KEEPALIVE,
+                                                 .ends_in_outage = true};
     watch_stream_init(hub, &event_stream->stream);
     if (watch_is_ready(hub)) {
         start_watch(event_stream);

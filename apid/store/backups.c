@@ -13,6 +13,10 @@ static const struct store_call_kind backups_kind = {.timeout_status = STORE_READ
 
 void store_read_backup(struct store *store, struct store_backup *backup)
 {
+    if (store->halt == MS_OUTAGE_CORRUPT) {
+        call_reject_halted(&backup->call);
+        return;
+    }
     struct store_call *call = &backup->call;
 
     if (backup->request_id == 0 && store->backups_count == STORE_BACKUPS_MAX) {

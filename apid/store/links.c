@@ -140,6 +140,10 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     case MS_IPC_STORE_SPACE:
         store->is_full = body.space.memory_full != 0;
         store->alarms = body.space.alarms;
+        if (body.space.halt >= MS_OUTAGE_COUNT) {
+            return false;
+        }
+        store->halt = (enum ms_outage)body.space.halt;
         return true;
     case MS_IPC_STORE_VALUE:
         store_record_revision(store, body.value.store_revision);

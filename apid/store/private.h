@@ -13,11 +13,12 @@
  *   worker_link.c  closes a link to raftd or storaged
  *   call.c         admission, deadlines and completion of calls
  *
- * inflight, barrier and deadlines are standalone data structures that do no I/O.
+ * inflight, barrier and outage are standalone data structures that do no I/O.
  */
 #ifndef METASTORE_APID_STORE_PRIVATE_H
 #define METASTORE_APID_STORE_PRIVATE_H
 
+#include "apid/store/outage.h"
 #include "apid/store/store.h"
 #include "apid/store/view.h"
 
@@ -47,6 +48,12 @@ struct store {
     /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
     uint32_t alarms;
     uint64_t known_revision; /* highest revision seen in any result */
+
+    struct outage_detector detector;
+    enum ms_outage halt;     /* as reported by storaged */
+    enum ms_outage detected; /* the detector's last result */
+    enum ms_outage reported; /* the outage that was last logged and published */
+    struct ms_instant outage_check_at;
 
     struct barrier barrier;
     struct view view;
@@ -101,6 +108,9 @@ void call_fail(struct store_call *call, enum store_status status);
 
 /* Fails the calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
+
+/* Completes a call that has not been admitted with STORE_HALTED. */
+void call_reject_halted(const struct store_call *call);
 
 /* Converts an enum ms_reject_reason from raftd to a store status. */
 enum store_status status_of_reject_reason(uint32_t reason);

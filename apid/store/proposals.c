@@ -57,6 +57,10 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct ms_command *command = &proposal->command;
     struct store_call *call = &proposal->call;
 
+    if (store->halt != MS_OUTAGE_NONE) {
+        call_reject_halted(call);
+        return;
+    }
     if (store->is_full && grows_store(proposal)) {
         call->done(call->ctx,
                    &(struct store_result){.status = store->options.storage == MS_STORAGE_MEMORY

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "apid/store/private.h"
+#include "common/log.h"
 
 /* ---- event loop ------------------------------------------------------------------------------ */
 
@@ -68,6 +69,9 @@ int store_create(const struct store_options *options, struct store **out, struct
     }
     store->options = *options;
     store->payload_copy.limit = MS_REASSEMBLY_BYTES_MAX;
+    store->detector = (struct outage_detector){.election_timeout_ms = options->election_timeout_ms,
+                                               .request_timeout_ms = options->index_timeout_ms};
+    ms_metrics_set_outage(options->metrics, MS_OUTAGE_NONE);
     init_worker_link(store, &store->raftd);
     init_worker_link(store, &store->storaged);
     ms_queue_init(&store->changes_unsent);
@@ -134,5 +138,39 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
         out->is_open = store->barrier.store_open;
         out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,
                                        MS_METRIC_STORE_APPLIED);
+    }
+}
+
+enum ms_outage store_outage(const struct store *store)
+{
+    return store->halt != MS_OUTAGE_NONE ? store->halt : store->detected;
+}
+
+static void report_outage(struct store *store, enum ms_outage outage)
+{
+    if (outage != MS_OUTAGE_NONE) {
+        ms_log(MS_LOG_WARN, "this member cannot serve current data",
+               MS_F_STR("reason", ms_outage_name(outage)),
+               MS_F_STR("detail", ms_outage_text(outage)));
+    } else {
+        ms_log_plain(MS_LOG_INFO, "this member can serve current data again");
+    }
+    ms_metrics_set_outage(store->options.metrics, outage);
+    store->reported = outage;
+}
+
+void store_check_outage(struct store *store, struct ms_instant now)
+{
+    if (now.ns >= store->outage_check_at.ns) {
+        struct store_health health;
+
+        store->outage_check_at = ms_clock_add_ms(now, STORE_OUTAGE_CHECK_MS);
+        store_get_health(store, now, &health);
+        if (health.has_raft) {
+            store->detected = outage_detect(&store->detector, &health, now);
+        }
+    }
+    if (store_outage(store) != store->reported) {
+        report_outage(store, store_outage(store));
     }
 }

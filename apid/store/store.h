@@ -37,6 +37,7 @@
 #include "common/kv/events.h"
 #include "common/kv/op.h"
 #include "common/kv/result.h"
+#include "common/outage.h"
 #include "common/queue.h"
 
 struct store;
@@ -59,6 +60,7 @@ enum store_status {
     STORE_MEMORY_FULL,
     /* this member lags because it is out of disk space; read from another member */
     STORE_LAGGING_NO_SPACE,
+    STORE_HALTED, /* this member has stopped applying; see store_outage() */
     STORE_CLOSED, /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
@@ -314,5 +316,18 @@ struct store_health {
 
 /* Fills in *out with the current health. Does not block. */
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out);
+
+/* Interval at which the event loop must call store_check_outage(). */
+#define STORE_OUTAGE_CHECK_MS 100
+
+/* Updates store_outage(), and logs and publishes a change. It is cheap between two checks. */
+void store_check_outage(struct store *store, struct ms_instant now);
+
+/*
+ * Returns why this member cannot serve current data, or MS_OUTAGE_NONE. The front ends then end and
+ * reject the streams that need such data. During a halt, the store itself fails proposals and
+ * linearizable reads with STORE_HALTED. Corrupt data is not served by any read or backup.
+ */
+enum ms_outage store_outage(const struct store *store);
 
 #endif

@@ -161,6 +161,7 @@ struct watch_hub {
     struct ms_queue progress_requests; /* Streams with a pending progress request. */
     struct ms_queue waiting;           /* Streams waiting for their on_ready callback. */
     bool is_draining;
+    bool is_in_outage; /* Whether there was an outage when streams_end() last ran. */
 
     /* The stream to which a message is being sent. Set to NULL if a callback closes that stream. */
     struct watch_stream *sending;

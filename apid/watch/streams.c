@@ -63,8 +63,11 @@ static void schedule_progress_check(struct watch_stream *stream, struct ms_insta
 
 void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
 {
-    *stream = (struct watch_stream){
-        .calls = stream->calls, .ctx = stream->ctx, .interval = stream->interval, .hub = hub};
+    *stream = (struct watch_stream){.calls = stream->calls,
+                                    .ctx = stream->ctx,
+                                    .interval = stream->interval,
+                                    .ends_in_outage = stream->ends_in_outage,
+                                    .hub = hub};
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
     ms_queue_init(&stream->messages);
@@ -222,7 +225,11 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
 /* The loop is safe because on_end removes only its own stream from the queue. */
 void streams_end(struct watch_hub *hub)
 {
-    if (hub->failed_count == 0 && (!hub->is_draining || hub->stream_count == 0)) {
+    const bool was_in_outage = hub->is_in_outage;
+
+    hub->is_in_outage = store_outage(hub->options.store) != MS_OUTAGE_NONE;
+    if (hub->is_in_outage == was_in_outage && hub->failed_count == 0 &&
+        (!hub->is_draining || hub->stream_count == 0)) {
         return;
     }
     for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
@@ -235,6 +242,8 @@ void streams_end(struct watch_hub *hub)
             if (stream->has_failed || hub->is_draining) {
                 stream->calls->on_end(stream->ctx,
                                       stream->has_failed ? WATCH_END_FAILED : WATCH_END_SHUTDOWN);
+            } else if (hub->is_in_outage && stream->ends_in_outage) {
+                stream->calls->on_end(stream->ctx, WATCH_END_OUTAGE);
             }
         }
     }

@@ -53,6 +53,7 @@ struct watch_message {
 enum watch_end {
     WATCH_END_SHUTDOWN, /* The process is shutting down. */
     WATCH_END_FAILED,   /* The stream failed, usually for lack of memory. */
+    WATCH_END_OUTAGE,   /* The member cannot serve current data; see store_outage(). */
 };
 
 struct watch_calls {
@@ -98,6 +99,9 @@ struct watch_stream {
     const struct watch_calls *calls;
     void *ctx;
     enum watch_interval_kind interval;
+    /* The hub ends the stream when an outage begins. The v3 API does this for all its calls itself.
+     */
+    bool ends_in_outage;
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
     struct ms_queue_node node;      /* Links the stream into hub->streams. */
@@ -115,7 +119,7 @@ struct watch_stream {
     bool has_failed;
 };
 
-/* Registers a stream with the hub. The caller must first set calls, ctx and interval. */
+/* Registers a stream with the hub. The caller must first set its public fields. */
 void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream);
 
 /* Unregisters a stream and cancels its watches without invoking any callback. */

@@ -17,13 +17,6 @@
 
 struct rpc_frame;
 
-/* Leader state that is reported to long-lived calls. */
-enum streams_leader {
-    STREAMS_HAS_LEADER,
-    STREAMS_LEADERLESS,
-    STREAMS_LEADERLESS_TOO_LONG, /* There has been no leader for several election timeouts. */
-};
-
 struct v3 {
     struct store *store;
     struct watch_hub *watches;
@@ -37,7 +30,8 @@ struct v3 {
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
     struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */
     struct ms_queue streams;    /* All long-lived calls; see streams.h. */
-    enum streams_leader leader; /* Leader state that was last reported to the long-lived calls. */
+    enum ms_outage outage;      /* The outage that was last applied to the long-lived calls. */
+    bool has_leader;            /* Whether there was a leader at the last check. */
     struct ms_instant poll_at;  /* Time of the next check for leader changes and deadlines. */
     /* Lower bound on the deadlines of all long-lived calls, or 0 if none has one. */
     struct ms_instant earliest_deadline;

@@ -81,6 +81,7 @@ enum v3_error v3_error_of_store(enum store_status status)
     case STORE_REMOVED:
     case STORE_REMOVED_IN_FLIGHT:
     case STORE_LAGGING_NO_SPACE:
+    case STORE_HALTED:
     case STORE_CLOSED:
         return V3_ERROR_STOPPED; /* This error makes clients retry on another member. */
     case STORE_READ_TIMEOUT:

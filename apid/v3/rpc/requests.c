@@ -374,7 +374,7 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
             /* Reject the stream now, because its first request may never arrive. */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
-        } else {
+        } else if (!streams_end_for_outage(rpc)) {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);
         }
     } else {

@@ -54,7 +54,7 @@ void rpc_release_request(struct rpc *rpc)
     }
     rpc->on_request_end = NULL;
     if (!rpc->stays_open) {
-        rpc->on_leader = NULL;
+        rpc->on_health_change = NULL;
         rpc->on_sent = NULL;
     }
     v3_arena_fini(&rpc->arena);

@@ -39,7 +39,8 @@ struct rpc {
     uint32_t tolerated_code;
     void *state; /* Private state of the service. */
     /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
-    void (*on_leader)(struct rpc *rpc); /* Called when the cluster gains or loses its leader. */
+    /* Called when the cluster gains or loses its leader, and when an outage begins or ends. */
+    void (*on_health_change)(struct rpc *rpc);
     /* Called when all output has been sent and no store call is pending. */
     void (*on_sent)(struct rpc *rpc);
     /* Called when the current request completes or the call ends. */

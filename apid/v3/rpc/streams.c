@@ -1,31 +1,47 @@
 #include "apid/v3/rpc/streams.h"
 
+#include <stdio.h>
+
 /* The status page is polled, because apid is not notified of leader changes. */
 #define POLL_INTERVAL_MS 100
 
-/* Calls that require a leader are ended after this many election timeouts without one. */
-#define LEADERLESS_TIMEOUTS_MAX 3
-
-static enum streams_leader get_leader_state(struct v3 *v3, struct ms_instant now)
+/* Returns true if the call would deliver stale data, or wait in vain, during the outage. */
+static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
 {
-    const struct ms_raft_status *raft = rpc_raft_status(v3);
-    const struct ms_instant since = {.ns = raft->leaderless_since_ns};
-
-    if (raft->leader != 0) {
-        return STREAMS_HAS_LEADER;
+    if (outage == MS_OUTAGE_NO_LEADER && rpc_requires_leader(rpc)) {
+        return true;
     }
-    return since.ns != 0 && ms_clock_elapsed_ms(since, now) >
-                                LEADERLESS_TIMEOUTS_MAX * v3->election_timeout_ms
-               ? STREAMS_LEADERLESS_TOO_LONG
-               : STREAMS_LEADERLESS;
+    switch (rpc->reply.call->id) {
+    case V3_CALL_WATCH:
+        return ms_outage_is_local(outage); /* As in etcd, a watch waits for a partition to end. */
+    case V3_CALL_LEASE_KEEP_ALIVE:
+    case V3_CALL_LOCK:
+    case V3_CALL_CAMPAIGN:
+    case V3_CALL_OBSERVE:
+        return outage != MS_OUTAGE_NONE;
+    default:
+        return false;
+    }
 }
 
-static void notify_leader_change(struct rpc *rpc)
+bool streams_end_for_outage(struct rpc *rpc)
 {
-    if (rpc->v3->leader == STREAMS_LEADERLESS_TOO_LONG && rpc_requires_leader(rpc)) {
-        rpc_reject(rpc, V3_ERROR_NO_LEADER);
-    } else if (rpc->on_leader != NULL) {
-        rpc->on_leader(rpc);
+    const enum ms_outage outage = store_outage(rpc->v3->store);
+    char text[160];
+
+    if (!is_affected(rpc, outage)) {
+        return false;
+    }
+    /* For MS_OUTAGE_NO_LEADER, this is the text that etcd's clients compare. */
+    (void)snprintf(text, sizeof(text), "etcdserver: %s", ms_outage_text(outage));
+    rpc_end(rpc, V3_UNAVAILABLE, text);
+    return true;
+}
+
+static void notify_health_change(struct rpc *rpc)
+{
+    if (!streams_end_for_outage(rpc) && rpc->on_health_change != NULL) {
+        rpc->on_health_change(rpc);
     }
 }
 
@@ -87,12 +103,16 @@ static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 
 void streams_poll(struct v3 *v3, struct ms_instant now)
 {
-    enum streams_leader leader;
+    bool has_leader;
 
     if (v3->is_draining) {
         for_each_stream(v3, end_for_drain);
     }
-    if (ms_queue_is_empty(&v3->streams) || now.ns < v3->poll_at.ns) {
+    if (v3->outage != store_outage(v3->store)) {
+        v3->outage = store_outage(v3->store);
+        for_each_stream(v3, notify_health_change);
+    }
+    if (now.ns < v3->poll_at.ns) {
         return;
     }
     v3->poll_at = ms_clock_add_ms(now, POLL_INTERVAL_MS);
@@ -100,10 +120,10 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
         v3->earliest_deadline.ns = 0;
         for_each_stream(v3, end_if_expired);
     }
-    leader = get_leader_state(v3, now);
-    if (leader != v3->leader) {
-        v3->leader = leader;
-        for_each_stream(v3, notify_leader_change);
+    has_leader = rpc_raft_status(v3)->leader != 0;
+    if (has_leader != v3->has_leader) {
+        v3->has_leader = has_leader;
+        for_each_stream(v3, notify_health_change);
     }
 }
 

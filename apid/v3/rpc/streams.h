@@ -2,7 +2,7 @@
  * Tracks long-lived calls: streams, and calls that wait for a lock or an election.
  *
  * Such a call is in v3->streams for its entire lifetime. This module notifies it when the cluster
- * gains or loses a leader, and ends it at its deadline or when apid shuts down.
+ * gains or loses a leader, and ends it at its deadline, in an outage, or when apid shuts down.
  */
 #ifndef METASTORE_APID_V3_RPC_STREAMS_H
 #define METASTORE_APID_V3_RPC_STREAMS_H
@@ -13,9 +13,14 @@
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
- * Enforces deadlines, and calls on_leader when the cluster gains or loses its leader. As in etcd,
- * ends the calls that require a leader (see rpc_requires_leader()) after three election timeouts
- * without one. During a drain, ends every call that is not waiting for the store.
+ * Ends the call with Unavailable and returns true if it needs current data that this member cannot
+ * serve (see store_outage()). A watch needs a leader only if its client says so.
+ */
+bool streams_end_for_outage(struct rpc *rpc);
+
+/*
+ * Enforces deadlines and outages, and calls on_health_change. During a drain, ends every call that
+ * is not waiting for the store.
  */
 void streams_poll(struct v3 *v3, struct ms_instant now);
 

@@ -11,7 +11,9 @@ static enum v3_serving_status status_of(const struct rpc *rpc)
     if (request->service.len_bytes > 0) {
         return V3_HEALTH_SERVICE_UNKNOWN;
     }
-    return rpc_raft_status(rpc->v3)->leader != 0 ? V3_HEALTH_SERVING : V3_HEALTH_NOT_SERVING;
+    return rpc_raft_status(rpc->v3)->leader != 0 && store_outage(rpc->v3->store) == MS_OUTAGE_NONE
+               ? V3_HEALTH_SERVING
+               : V3_HEALTH_NOT_SERVING;
 }
 
 void v3_health_check(struct rpc *rpc)
@@ -44,6 +46,6 @@ void v3_health_watch(struct rpc *rpc)
     if (rpc_alloc_state(rpc, sizeof(int32_t)) == NULL) {
         return;
     }
-    rpc->on_leader = send_status_change;
+    rpc->on_health_change = send_status_change;
     send_status_change(rpc);
 }

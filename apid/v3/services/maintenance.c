@@ -116,6 +116,23 @@ static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
     return true;
 }
 
+/* Adds the description of the member's outage, if any. Returns false if the arena is full. */
+static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
+{
+    const enum ms_outage outage = store_outage(rpc->v3->store);
+    struct v3_span *error;
+
+    if (outage == MS_OUTAGE_NONE) {
+        return true;
+    }
+    error = v3_list_add(&rpc->arena, errors, sizeof(*error));
+    if (error != NULL) {
+        *error = v3_text(outage == MS_OUTAGE_NO_LEADER ? v3_error_text(V3_ERROR_NO_LEADER)
+                                                       : ms_outage_text(outage));
+    }
+    return error != NULL;
+}
+
 static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
     const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
@@ -125,7 +142,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 
     (void)result;
     store_get_health(rpc->v3->store, ms_clock_now(), &health);
-    if (!add_alarm_errors(rpc, &health, &errors)) {
+    if (!add_alarm_errors(rpc, &health, &errors) || !add_outage_error(rpc, &errors)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }

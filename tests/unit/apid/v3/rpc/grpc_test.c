@@ -432,6 +432,72 @@ Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
 }
 
+/* Publishes a Raft status in which the member cannot store what the cluster has committed. */
+static void fill_disk(void)
+{
+    static const struct ms_raft_status status = {.self = 1, .leader = 2, .lags_without_space = 1};
+
+    ms_status_page_write(fixture.status_page, &status, true);
+}
+
+static void await_outage(enum ms_outage outage)
+{
+    const struct ms_instant start = ms_clock_now();
+
+    while (store_outage(fixture.apid.store) != outage) {
+        cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), FIXTURE_TIMEOUT_MS);
+        http2_run_once(&client);
+    }
+    cr_assert_eq(ms_metrics_outage(fixture.metrics_page), outage);
+}
+
+#define DISK_FULL_END \
+    "[:status=200 grpc-status=14 grpc-message=etcdserver: this member is lagging because its disk is full ]end"
+
+Test(grpc, a_watch_survives_a_partition_but_not_a_full_disk)
+{
+    START("\0\0\0\0\5\n\3\n\1a");
+    fixture_status(1, 1);
+    client.body_ends = false;
+    call("/etcdserverpb.Watch/Watch");
+    while (ms_queue_is_empty(&fixture.apid.v3.streams)) {
+        http2_run_once(&client);
+    }
+    lose_leader(60000);
+    await_outage(MS_OUTAGE_NO_LEADER);
+    cr_assert_not(ms_queue_is_empty(&fixture.apid.v3.streams));
+    fill_disk();
+    http2_expect(&client, DISK_FULL_END);
+}
+
+Test(grpc, a_new_watch_is_rejected_on_a_lagging_member)
+{
+    START("\0\0\0\0\5\n\3\n\1a");
+    fill_disk();
+    await_outage(MS_OUTAGE_NO_SPACE);
+    call("/etcdserverpb.Watch/Watch");
+    http2_expect(&client, DISK_FULL_END);
+}
+
+Test(grpc, an_election_cannot_be_observed_without_a_leader)
+{
+    START("\0\0\0\0\3\n\1a");
+    lose_leader(60000);
+    await_outage(MS_OUTAGE_NO_LEADER);
+    call("/v3electionpb.Election/Observe");
+    http2_expect(&client, "[:status=200 grpc-status=14 grpc-message=etcdserver: no leader ]end");
+}
+
+Test(grpc, health_watch_reports_an_outage)
+{
+    START("\0\0\0\0\0");
+    fixture_status(1, 1);
+    call("/grpc.health.v1.Health/Watch");
+    EXPECT("(\0\0\0\0\2\x08\1)"); /* SERVING */
+    fill_disk();
+    EXPECT("(\0\0\0\0\2\x08\2)"); /* NOT_SERVING */
+}
+
 Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
 {
     START("\0\0\0\0\2\x08\2"); /* The action is CANCEL. */

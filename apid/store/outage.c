@@ -1,0 +1,53 @@
+#include "apid/store/outage.h"
+
+#include <sys/param.h>
+
+static bool is_leaderless(const struct store_health *health, uint64_t limit_ms,
+                          struct ms_instant now)
+{
+    const struct ms_instant since = {.ns = health->raft.leaderless_since_ns};
+
+    /* While raftd is down, the status page still names the last leader. */
+    return health->raftd_down_ms > limit_ms || (health->raft.leader == 0 && since.ns != 0 &&
+                                                ms_clock_elapsed_ms(since, now) > limit_ms);
+}
+
+static void update_lag(struct outage_detector *detector, const struct store_health *health,
+                       uint64_t limit_ms, struct ms_instant now)
+{
+    const bool has_storaged = health->is_open && health->storaged_silent_ms == 0;
+    const bool is_reached = has_storaged && health->applied >= detector->target;
+    const bool is_late = detector->target_since.ns != 0 &&
+                         ms_clock_elapsed_ms(detector->target_since, now) > limit_ms;
+
+    if (health->raft.member_count <= 1) {
+        /* No client can have seen a newer state on another member. */
+        detector->is_lagging = false;
+    } else if (is_reached) {
+        /* A member that is consistently slow reaches each target, but too late. */
+        detector->is_lagging = detector->is_lagging && is_late;
+    } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {
+        detector->is_lagging = detector->is_lagging || is_late;
+        return;
+    } else if (detector->is_lagging) {
+        return;
+    }
+    /* The time without a leader does not count, because the missing entries cannot arrive. */
+    detector->target = health->raft.cluster_commit;
+    detector->target_since = now;
+}
+
+enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
+                             struct ms_instant now)
+{
+    const uint64_t limit_ms = OUTAGE_ELECTION_TIMEOUTS * detector->election_timeout_ms;
+
+    update_lag(detector, health, MAX(limit_ms, detector->request_timeout_ms), now);
+    if (health->raft.lags_without_space != 0) {
+        return MS_OUTAGE_NO_SPACE;
+    }
+    if (detector->is_lagging) {
+        return MS_OUTAGE_LAGGING;
+    }
+    return is_leaderless(health, limit_ms, now) ? MS_OUTAGE_NO_LEADER : MS_OUTAGE_NONE;
+}

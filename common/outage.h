@@ -1,0 +1,47 @@
+/*
+ * Outages: the reasons why a member knows that it cannot serve current data.
+ *
+ * apid determines the outage (apid/store/outage.h) and reports it to clients, in /readyz, in the
+ * log and in the metric metastore_outage, which the status command reads. A halt is an outage that
+ * only storaged can detect. storaged declares it by setting api_links.halt.
+ */
+#ifndef METASTORE_COMMON_OUTAGE_H
+#define METASTORE_COMMON_OUTAGE_H
+
+#include <stdbool.h>
+
+/*
+ * X(enumerator, name, description)
+ *
+ * Each outage has a row in common/ipc/metrics.h, in the same order. A description is inserted into
+ * JSON without escaping.
+ */
+#define MS_OUTAGE_LIST(X)                                                            \
+    X(NO_LEADER, "no_leader", "no leader")                                           \
+    X(LAGGING, "lagging", "this member is lagging behind the cluster")               \
+    X(NO_SPACE, "no_space", "this member is lagging because its disk is full")       \
+    X(UNKNOWN_ENTRY, "unknown_entry",                                                \
+      "this member has stopped at a log entry that its version does not understand") \
+    X(CORRUPT, "corrupt", "the data of this member differs from the rest of the cluster")
+
+enum ms_outage {
+    MS_OUTAGE_NONE,
+#define MS_OUTAGE_ENUM(enumerator, name, description) MS_OUTAGE_##enumerator,
+    MS_OUTAGE_LIST(MS_OUTAGE_ENUM)
+#undef MS_OUTAGE_ENUM
+    MS_OUTAGE_COUNT
+};
+
+/* Returns the outage's name for logs and JSON, or NULL for MS_OUTAGE_NONE. */
+const char *ms_outage_name(enum ms_outage outage);
+
+/* Returns a description without a final period, or NULL for MS_OUTAGE_NONE. */
+const char *ms_outage_text(enum ms_outage outage);
+
+/*
+ * Returns true if the outage is a fault of this member, so that another member can serve the
+ * client. The absence of a leader may instead affect the whole cluster.
+ */
+bool ms_outage_is_local(enum ms_outage outage);
+
+#endif
