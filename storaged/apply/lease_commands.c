@@ -186,106 +186,69 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
                             add_key_to_estimate, batch_size, step->err);
 }
 
+/* One key that is attached to the lease being revoked. */
+struct attached {
+    uint64_t mod_revision;
+    uint32_t sub;
+    uint32_t key_bytes;
+    size_t key_offset; /* position of the key in attached_keys.bytes */
+};
+
 /*
- * One batch of a lease's keys to delete. The engine lists the keys in the order in which they were
- * attached, but they must be deleted in key order. Each scan therefore collects the smallest
- * remaining keys that fit in the buffer.
+ * All keys of a lease. The engine lists them in attachment order, but they must be deleted in key
+ * order, so they are copied and sorted. The copy is smaller than the engine batch that deletes
+ * them, which holds a tombstone with each key.
  */
-struct key_batch {
-    struct attached {
-        uint64_t mod_revision;
-        uint32_t sub;
-        uint32_t key_bytes;
-        const uint8_t *key;
-    } * items;
+struct attached_keys {
+    struct attached *items;
     size_t count;
     size_t capacity;
-    uint8_t *bytes; /* buffer that holds the items' keys */
-    size_t used;
-    const uint8_t *last; /* keys up to this key are already deleted; NULL in the first scan */
-    size_t last_bytes;
-    bool truncated; /* keys at or above `bound` were left for a later scan */
-    uint8_t bound[MS_KEY_BYTES_MAX];
-    size_t bound_bytes;
+    uint8_t *bytes;
+    size_t used_bytes;
+    size_t capacity_bytes;
     bool failed; /* an allocation failed */
 };
 
-static int compare_items(const void *a, const void *b)
+static int compare_attached(const void *a, const void *b, void *ctx)
 {
     const struct attached *left = a;
     const struct attached *right = b;
+    const uint8_t *bytes = ctx;
 
-    return ms_key_compare(left->key, left->key_bytes, right->key, right->key_bytes);
+    return ms_key_compare(bytes + left->key_offset, left->key_bytes, bytes + right->key_offset,
+                          right->key_bytes);
 }
 
-/* Drops the upper half of the collected keys, in key order, to free buffer space. */
-static void drop_upper_half(struct key_batch *key_batch, uint8_t *scratch)
+static bool collect_attached(void *ctx, const struct ms_kv *kv)
 {
-    size_t keep = (key_batch->count + 1) / 2;
-    const struct attached *first_out = &key_batch->items[keep];
+    struct attached_keys *keys = ctx;
 
-    qsort(key_batch->items, key_batch->count, sizeof(key_batch->items[0]), compare_items);
-    memcpy(key_batch->bound, first_out->key, first_out->key_bytes);
-    key_batch->bound_bytes = first_out->key_bytes;
-    key_batch->truncated = true;
-    key_batch->count = keep;
-    key_batch->used = 0;
-    /* Compact the remaining keys by copying them through the scratch buffer. */
-    for (size_t i = 0; i < keep; i++) {
-        struct attached *item = &key_batch->items[i];
-
-        memcpy(scratch + key_batch->used, item->key, item->key_bytes);
-        key_batch->used += item->key_bytes;
-    }
-    memcpy(key_batch->bytes, scratch, key_batch->used);
-    key_batch->used = 0;
-    for (size_t i = 0; i < keep; i++) {
-        key_batch->items[i].key = key_batch->bytes + key_batch->used;
-        key_batch->used += key_batch->items[i].key_bytes;
-    }
-}
-
-static bool on_attached(void *ctx, const struct ms_kv *kv)
-{
-    struct key_batch *key_batch = ctx;
-
-    if ((key_batch->last != NULL &&
-         ms_key_compare(kv->key, kv->key_bytes, key_batch->last, key_batch->last_bytes) <= 0) ||
-        (key_batch->truncated &&
-         ms_key_compare(kv->key, kv->key_bytes, key_batch->bound, key_batch->bound_bytes) >= 0)) {
-        return true;
-    }
-    if (APPLY_KEYS_BYTES / 2 - key_batch->used < kv->key_bytes) {
-        drop_upper_half(key_batch, key_batch->bytes + APPLY_KEYS_BYTES / 2);
-        if (ms_key_compare(kv->key, kv->key_bytes, key_batch->bound, key_batch->bound_bytes) >= 0) {
-            return true;
-        }
-    }
-    if (MS_ARRAY_RESERVE(&key_batch->items, &key_batch->capacity, key_batch->count + 1) != MS_OK) {
-        key_batch->failed = true;
+    if (MS_ARRAY_RESERVE(&keys->items, &keys->capacity, keys->count + 1) != MS_OK ||
+        MS_ARRAY_RESERVE(&keys->bytes, &keys->capacity_bytes, keys->used_bytes + kv->key_bytes) !=
+            MS_OK) {
+        keys->failed = true;
         return false;
     }
-    memcpy(key_batch->bytes + key_batch->used, kv->key, kv->key_bytes);
-    key_batch->items[key_batch->count++] =
-        (struct attached){.mod_revision = kv->mod_revision,
-                          .sub = kv->sub,
-                          .key_bytes = (uint32_t)kv->key_bytes,
-                          .key = key_batch->bytes + key_batch->used};
-    key_batch->used += kv->key_bytes;
+    memcpy(keys->bytes + keys->used_bytes, kv->key, kv->key_bytes);
+    keys->items[keys->count++] = (struct attached){.mod_revision = kv->mod_revision,
+                                                   .sub = kv->sub,
+                                                   .key_bytes = (uint32_t)kv->key_bytes,
+                                                   .key_offset = keys->used_bytes};
+    keys->used_bytes += kv->key_bytes;
     return true;
 }
 
 /* Deletes one attached key. Returns MS_ECORRUPT if the key does not match the attachment record. */
-static int delete_attached(struct apply_step *step, const struct attached *item, uint32_t *sub)
+static int delete_attached(struct apply_step *step, const struct attached *item, const uint8_t *key,
+                           uint32_t *sub)
 {
     struct engine *engine = step->apply->engine;
-    const struct engine_change change = {.kv = {.key = item->key,
-                                                .key_bytes = item->key_bytes,
-                                                .mod_revision = step->meta->revision + 1},
-                                         .sub = *sub,
-                                         .tombstone = true};
+    const struct engine_change change = {
+        .kv = {.key = key, .key_bytes = item->key_bytes, .mod_revision = step->meta->revision + 1},
+        .sub = *sub,
+        .tombstone = true};
     struct ms_kv old;
-    int rc = engine_find(engine, item->key, item->key_bytes, &old, step->err);
+    int rc = engine_find(engine, key, item->key_bytes, &old, step->err);
 
     if (rc == MS_ENOENT ||
         (rc == MS_OK && (old.mod_revision != item->mod_revision || old.sub != item->sub ||
@@ -303,35 +266,21 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
 
 static int delete_keys(struct apply_step *step, uint32_t *deleted)
 {
-    struct key_batch key_batch = {.bytes = step->apply->keys};
-    uint8_t last[MS_KEY_BYTES_MAX];
-    int rc;
+    struct attached_keys keys = {.count = 0};
+    int rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
+                              collect_attached, &keys, step->err);
 
-    do {
-        key_batch.count = 0;
-        key_batch.used = 0;
-        key_batch.truncated = false;
-        rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
-                              on_attached, &key_batch, step->err);
-        if (rc == MS_OK && key_batch.failed) {
-            rc =
-                ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
-        }
-        if (rc == MS_OK && key_batch.count > 0) {
-            qsort(key_batch.items, key_batch.count, sizeof(key_batch.items[0]), compare_items);
-        }
-        for (size_t i = 0; i < key_batch.count && rc == MS_OK; i++) {
-            rc = delete_attached(step, &key_batch.items[i], deleted);
-        }
-        if (rc == MS_OK && key_batch.truncated) {
-            const struct attached *item = &key_batch.items[key_batch.count - 1];
-
-            memcpy(last, item->key, item->key_bytes);
-            key_batch.last = last;
-            key_batch.last_bytes = item->key_bytes;
-        }
-    } while (rc == MS_OK && key_batch.truncated);
-    free(key_batch.items);
+    if (rc == MS_OK && keys.failed) {
+        rc = ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
+    }
+    if (rc == MS_OK && keys.count > 0) {
+        qsort_r(keys.items, keys.count, sizeof(keys.items[0]), compare_attached, keys.bytes);
+    }
+    for (size_t i = 0; i < keys.count && rc == MS_OK; i++) {
+        rc = delete_attached(step, &keys.items[i], keys.bytes + keys.items[i].key_offset, deleted);
+    }
+    free(keys.items);
+    free(keys.bytes);
     return rc;
 }
 

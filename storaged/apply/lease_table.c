@@ -91,50 +91,6 @@ void lease_table_each(const struct lease_table *lease_table,
     ms_hash_table_each(&lease_table->by_id, on_each, &each);
 }
 
-struct listing {
-    uint64_t after;
-    uint64_t *ids;
-    size_t count;
-};
-
-static void on_list(void *ctx, const struct lease *lease)
-{
-    struct listing *listing = ctx;
-
-    if (lease->node.id > listing->after) {
-        listing->ids[listing->count++] = lease->node.id;
-    }
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-
-    return (left > right) - (left < right);
-}
-
-int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids,
-                     size_t max, size_t *count)
-{
-    struct listing listing = {.after = after};
-
-    if (lease_table->by_id.count == 0) {
-        *count = 0;
-        return MS_OK;
-    }
-    listing.ids = malloc(lease_table->by_id.count * sizeof(listing.ids[0]));
-    if (listing.ids == NULL) {
-        return MS_ENOMEM;
-    }
-    lease_table_each(lease_table, on_list, &listing);
-    qsort(listing.ids, listing.count, sizeof(listing.ids[0]), compare_ids);
-    *count = listing.count < max ? listing.count : max;
-    memcpy(ids, listing.ids, *count * sizeof(ids[0]));
-    free(listing.ids);
-    return MS_OK;
-}
-
 /* ---- records ------------------------------------------------------------------------------- */
 
 static void lease_name(uint64_t id, uint8_t dst[LEASE_NAME_BYTES])
@@ -284,10 +240,54 @@ int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_
     return engine_record_remove(engine, name, sizeof(name), err);
 }
 
-/* ---- attached keys ---- */
+/* ---- listings ---- */
+
+struct listing {
+    uint64_t after;
+    uint64_t *ids;
+    size_t max;
+    size_t count;
+};
+
+static int on_listed(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    struct listing *listing = ctx;
+
+    (void)value;
+    (void)value_bytes;
+    if (name_bytes != LEASE_NAME_BYTES) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
+    }
+    if (listing->count == listing->max) {
+        return MS_EAGAIN;
+    }
+    if (ms_be_get_u64(name + 1) > listing->after) {
+        listing->ids[listing->count++] = ms_be_get_u64(name + 1);
+    }
+    return MS_OK;
+}
+
+int lease_table_list(struct engine *engine, uint64_t after, uint64_t *ids, size_t max,
+                     size_t *count, struct ms_err *err)
+{
+    struct listing listing = {.after = after, .max = max};
+    uint8_t from[LEASE_NAME_BYTES];
+    const struct engine_record_range range = {
+        .from = from, .from_bytes = sizeof(from), .prefix_bytes = 1};
+    int rc;
+
+    listing.ids = ids;
+    lease_name(after, from);
+    rc = engine_records(engine, &range, on_listed, &listing, err);
+    if (rc != MS_OK && rc != MS_EAGAIN) { /* MS_EAGAIN means that ids is full */
+        return rc;
+    }
+    *count = listing.count;
+    return MS_OK;
+}
 
 struct key_scan {
-    const struct ms_history_pos *from;
     bool (*visit)(void *ctx, const struct ms_kv *kv);
     void *ctx;
 };
@@ -304,10 +304,6 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
     kv.lease = ms_be_get_u64(name + 1);
     kv.mod_revision = ms_be_get_u64(name + 9);
     kv.sub = ms_be_get_u32(name + 17);
-    if (kv.mod_revision < scan->from->revision ||
-        (kv.mod_revision == scan->from->revision && kv.sub < scan->from->sub)) {
-        return MS_OK;
-    }
     return scan->visit(scan->ctx, &kv) ? MS_OK : MS_EAGAIN;
 }
 
@@ -315,13 +311,15 @@ int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history
                      bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx,
                      struct ms_err *err)
 {
-    struct key_scan scan = {from, visit, ctx};
-    uint8_t prefix[LEASE_NAME_BYTES];
+    const struct ms_kv first = {.lease = id, .mod_revision = from->revision, .sub = from->sub};
+    struct key_scan scan = {visit, ctx};
+    uint8_t name[ATTACHED_NAME_BYTES];
+    const struct engine_record_range range = {
+        .from = name, .from_bytes = sizeof(name), .prefix_bytes = LEASE_NAME_BYTES};
     int rc;
 
-    lease_name(id, prefix);
-    prefix[0] = ENGINE_RECORD_ATTACHED;
-    rc = engine_records_with_prefix(engine, prefix, sizeof(prefix), on_attached, &scan, err);
+    attached_name(&first, name);
+    rc = engine_records(engine, &range, on_attached, &scan, err);
     /* MS_EAGAIN means that the `visit` callback ended the scan */
     return rc == MS_EAGAIN ? MS_OK : rc;
 }

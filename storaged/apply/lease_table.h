@@ -89,13 +89,6 @@ const struct lease *lease_table_find(const struct lease_table *lease_table, uint
 void lease_table_each(const struct lease_table *lease_table,
                       void (*visit)(void *ctx, const struct lease *lease), void *ctx);
 
-/*
- * Writes up to `max` lease ids to `ids` in ascending order, starting with the lowest id greater
- * than `after`. Sets *count to the number written. Returns MS_ENOMEM if allocation fails.
- */
-int lease_table_list(const struct lease_table *lease_table, uint64_t after, uint64_t *ids,
-                     size_t max, size_t *count);
-
 /* ---- changes, which require an open engine batch ---- */
 
 /*
@@ -124,6 +117,13 @@ int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_
 int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err);
 
 /* ---- reads, as of the last commit ---- */
+
+/*
+ * Writes the lowest lease ids greater than `after` to ids, in ascending order and at most max of
+ * them. Sets *count to the number written. Returns MS_ECORRUPT if a record is invalid.
+ */
+int lease_table_list(struct engine *engine, uint64_t after, uint64_t *ids, size_t max,
+                     size_t *count, struct ms_err *err);
 
 /*
  * Calls visit for each key attached to a lease, in mod revision order, until visit returns false.

@@ -55,12 +55,13 @@ int memory_read_conf(const struct ms_memdb *db, MDB_txn *txn, uint8_t *dst, size
     return MS_OK;
 }
 
-int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn, const uint8_t *prefix,
-                        size_t prefix_bytes, engine_record_visitor *visit, void *ctx,
-                        struct ms_err *err)
+int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn,
+                        const struct engine_record_range *range, engine_record_visitor *visit,
+                        void *ctx, struct ms_err *err)
 {
+    const size_t prefix_bytes = range->prefix_bytes;
     MDB_cursor *cursor = NULL;
-    MDB_val key = {prefix_bytes, (void *)(uintptr_t)prefix};
+    MDB_val key = {range->from_bytes, (void *)(uintptr_t)range->from};
     MDB_val value;
     int rc = MS_OK;
     int code = mdb_cursor_open(txn, db->records, &cursor);
@@ -68,10 +69,10 @@ int memory_walk_records(const struct ms_memdb *db, MDB_txn *txn, const uint8_t *
     if (code != MDB_SUCCESS) {
         return memory_fail(code, "cannot read the metadata records", err);
     }
-    code = mdb_cursor_get(cursor, &key, &value, prefix_bytes > 0 ? MDB_SET_RANGE : MDB_FIRST);
+    code = mdb_cursor_get(cursor, &key, &value, range->from_bytes > 0 ? MDB_SET_RANGE : MDB_FIRST);
     while (code == MDB_SUCCESS && rc == MS_OK) {
         if (key.mv_size < prefix_bytes ||
-            (prefix_bytes > 0 && memcmp(key.mv_data, prefix, prefix_bytes) != 0)) {
+            (prefix_bytes > 0 && memcmp(key.mv_data, range->from, prefix_bytes) != 0)) {
             code = MDB_NOTFOUND;
             break;
         }
@@ -298,8 +299,8 @@ int memory_snapshot_export(struct engine_snapshot *snapshot, const struct engine
 
     assert(!snapshot->exported);
     snapshot->exported = true;
-    rc = memory_walk_records(snapshot->engine->db, ms_memdb_read_txn(snapshot->read), NULL, 0,
-                             sink->record, sink->ctx, err);
+    rc = memory_walk_records(snapshot->engine->db, ms_memdb_read_txn(snapshot->read),
+                             &(struct engine_record_range){0}, sink->record, sink->ctx, err);
     if (rc == MS_OK) {
         rc = renew_read_view(snapshot, err);
     }

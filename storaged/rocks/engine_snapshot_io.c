@@ -281,8 +281,8 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
 
     assert(!snapshot->exported);
     snapshot->exported = true;
-    rc = rocks_engine_walk_records(snapshot->engine->db, snapshot->view, NULL, 0, sink->record,
-                                   sink->ctx, err);
+    rc = rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
+                                   &(struct engine_record_range){0}, sink->record, sink->ctx, err);
     if (rc == MS_OK) {
         rc = export_keys(snapshot, sink, err);
     }

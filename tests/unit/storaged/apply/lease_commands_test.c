@@ -182,7 +182,7 @@ static void run_key_owned(struct machine *m)
     size_t count;
 
     EXPECT(m, "put 2", PUT_WITH("k", "1", MS_OP_OWN_LEASE, 60));
-    MUST(lease_table_list(apply_leases(m->apply), 0, ids, 2, &count));
+    MUST(lease_table_list(m->engine, 0, ids, 2, &count, err));
     cr_assert_eq(count, 1);
     cr_assert_eq(lease_of(m, ids[0])->ttl_s, 60);
     expect_keys(m, ids[0], "k ");
@@ -206,7 +206,7 @@ static void run_key_owned(struct machine *m)
                PUT_WITH("b", "", MS_OP_OWN_LEASE, 9));
     cr_assert_eq(lease_table_count(apply_leases(m->apply)), 2);
     EXPECT(m, "delete 8 n=1", DELETE("a", "b"));
-    MUST(lease_table_list(apply_leases(m->apply), 0, ids, 2, &count));
+    MUST(lease_table_list(m->engine, 0, ids, 2, &count, err));
     cr_assert_eq(count, 1);
     expect_code(m, MS_COMMAND_LEASE_EXPIRE,
                 (struct ms_lease_command){.lease = ids[0],
@@ -316,7 +316,63 @@ Test(apply_lease, a_duplicate_grant_returns_the_same_lease)
     for_each_engine(run_repeated);
 }
 
-/* A revoke deletes all keys even if they do not fit in the key buffer at once. */
+/* Forwards to an engine's own operations, and counts the metadata records that its scans visit. */
+static struct {
+    const struct engine_ops *inner;
+    struct engine_ops ops;
+    engine_record_visitor *visit;
+    size_t visited;
+} counter;
+
+static int count_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                        size_t value_bytes, struct ms_err *err)
+{
+    counter.visited++;
+    return counter.visit(ctx, name, name_bytes, value, value_bytes, err);
+}
+
+static int counted_records(struct engine *engine, const struct engine_record_range *range,
+                           engine_record_visitor *visit, void *ctx, struct ms_err *err)
+{
+    counter.visit = visit;
+    return counter.inner->records(engine, range, count_record, ctx, err);
+}
+
+static void start_counting(struct engine *engine)
+{
+    counter.inner = engine->ops;
+    counter.ops = *engine->ops;
+    counter.ops.records = counted_records;
+    counter.visited = 0;
+    engine->ops = &counter.ops;
+}
+
+static size_t stop_counting(struct engine *engine)
+{
+    engine->ops = counter.inner;
+    return counter.visited;
+}
+
+/* Checks that the changes are tombstones in ascending key order. */
+static bool on_tombstone(void *ctx, const struct ms_change *change)
+{
+    struct fixture_key *last = ctx;
+
+    cr_assert(change->tombstone);
+    cr_assert_lt(ms_key_compare(last->data, last->bytes, change->kv.key, change->kv.key_bytes), 0);
+    memcpy(last->data, change->kv.key, change->kv.key_bytes);
+    last->bytes = change->kv.key_bytes;
+    return true;
+}
+
+static bool on_any_key(void *ctx, const struct ms_kv *kv)
+{
+    (void)kv;
+    ++*(size_t *)ctx;
+    return true;
+}
+
+/* Neither a page of a lease's keys nor a revoke visits the keys more often as the lease grows. */
 static void run_many_keys(struct machine *m)
 {
     static struct apply_entry entries[1000];
@@ -341,14 +397,25 @@ static void run_many_keys(struct machine *m)
     }
     engine_meta(m->engine, &meta);
     cr_assert_eq(meta.keys, 1000);
+    count = 0;
+    start_counting(m->engine);
+    MUST(lease_table_keys(m->engine, 7, &(struct ms_history_pos){.revision = 992}, on_any_key,
+                          &count, err));
+    cr_assert_eq(stop_counting(m->engine), 10);
+    cr_assert_eq(count, 10);
+    start_counting(m->engine);
     expect_code(m, MS_COMMAND_LEASE_REVOKE, (struct ms_lease_command){.lease = 7}, MS_RESULT_OK);
+    cr_assert_eq(stop_counting(m->engine), 2000, "one scan sizes the batch, and one fills it");
+    key.bytes = 0;
+    MUST(engine_history(m->engine, &(struct ms_history_pos){.revision = 1002}, on_tombstone, &key,
+                        err));
     engine_meta(m->engine, &meta);
     cr_assert_eq(meta.keys, 0);
     cr_assert_eq(meta.revision, 1002);
     expect_keys(m, 7, "");
 }
 
-Test(apply_lease, a_revoke_handles_more_keys_than_fit_in_its_buffer)
+Test(apply_lease, a_large_lease_is_not_scanned_repeatedly)
 {
     for_each_engine(run_many_keys);
 }
@@ -406,13 +473,17 @@ static void run_list(struct machine *m)
     for (uint64_t id = 1; id <= 100; id++) {
         grant(m, id * 7919 % 101, 60);
     }
-    cr_assert_eq(lease_table_list(apply_leases(m->apply), 0, ids, 4, &count), MS_OK);
+    start_counting(m->engine);
+    MUST(lease_table_list(m->engine, 50, ids, 4, &count, err));
+    cr_assert_leq(stop_counting(m->engine), 6);
+    cr_assert(count == 4 && ids[0] == 51);
+    MUST(lease_table_list(m->engine, 0, ids, 4, &count, err));
     cr_assert_eq(count, 4);
     cr_assert(ids[0] == 1 && ids[1] == 2 && ids[2] == 3 && ids[3] == 4);
-    cr_assert_eq(lease_table_list(apply_leases(m->apply), 98, ids, 4, &count), MS_OK);
+    MUST(lease_table_list(m->engine, 98, ids, 4, &count, err));
     cr_assert_eq(count, 2);
     cr_assert(ids[0] == 99 && ids[1] == 100);
-    cr_assert_eq(lease_table_list(apply_leases(m->apply), 100, ids, 4, &count), MS_OK);
+    MUST(lease_table_list(m->engine, 100, ids, 4, &count, err));
     cr_assert_eq(count, 0);
 }
 

@@ -67,7 +67,7 @@ static int fake_engine_remove(struct engine *base, const uint8_t *name, size_t n
     return MS_OK;
 }
 
-static int fake_engine_records(struct engine *base, const uint8_t *prefix, size_t prefix_bytes,
+static int fake_engine_records(struct engine *base, const struct engine_record_range *range,
                                int (*visit)(void *ctx, const uint8_t *name, size_t name_bytes,
                                             const uint8_t *value, size_t value_bytes,
                                             struct ms_err *err),
@@ -79,7 +79,8 @@ static int fake_engine_records(struct engine *base, const uint8_t *prefix, size_
     for (size_t i = 0; i < fake->count && rc == MS_OK; i++) {
         struct record *record = &fake->records[i];
 
-        if (record->name_bytes < prefix_bytes || memcmp(record->name, prefix, prefix_bytes) != 0) {
+        if (record->name_bytes < range->prefix_bytes ||
+            memcmp(record->name, range->from, range->prefix_bytes) != 0) {
             continue;
         }
         rc = visit(ctx, record->name, record->name_bytes, record->value, record->value_bytes, err);
