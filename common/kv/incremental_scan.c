@@ -87,6 +87,40 @@ static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
     return rc == MS_OK && scan->last_bytes > 0 ? MS_EAGAIN : rc;
 }
 
+struct history_state {
+    struct ms_incremental_scan *scan;
+    ms_change_visit *visit;
+    void *ctx;
+};
+
+static bool on_change(void *ctx, const struct ms_change *change)
+{
+    const struct history_state *state = ctx;
+
+    state->scan->cost_bytes += MS_KEY_COST_BYTES + change->kv.key_bytes + change->kv.value_bytes;
+    return change->kv.mod_revision <= state->scan->revision && state->visit(state->ctx, change);
+}
+
+static int scan_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
+                        void *visit_ctx)
+{
+    struct ms_incremental_scan *scan = ctx;
+    struct history_state state = {.scan = scan, .visit = visit, .ctx = visit_ctx};
+
+    return scan->inner.history(scan->inner.ctx, from, on_change, &state);
+}
+
+static int scan_charge(void *ctx, size_t cost_bytes)
+{
+    struct ms_incremental_scan *scan = ctx;
+
+    if (budget_exhausted(scan)) {
+        return MS_EAGAIN;
+    }
+    scan->cost_bytes += cost_bytes;
+    return MS_OK;
+}
+
 void ms_incremental_scan_init(struct ms_incremental_scan *scan)
 {
     scan->revision = 0;
@@ -110,7 +144,11 @@ int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_
                scan->revision > scan->meta.revision) {
         return MS_ECOMPACTED;
     }
-    *out =
-        (struct ms_kv_reader){.meta = scan_meta, .get = scan_get, .walk = scan_walk, .ctx = scan};
+    *out = (struct ms_kv_reader){.meta = scan_meta,
+                                 .get = scan_get,
+                                 .walk = scan_walk,
+                                 .history = scan_history,
+                                 .charge = scan_charge,
+                                 .ctx = scan};
     return MS_OK;
 }

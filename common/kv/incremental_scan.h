@@ -31,8 +31,8 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
  * Starts a step with a budget of allowed_bytes, and sets *out to the reader to use for that step.
- * That reader does not support history, and it holds pointers to `scan` and to the context of
- * `inner`.
+ * That reader holds pointers to `scan` and to the context of `inner`. Reading history counts toward
+ * the budget but never pauses, so the visitor must limit it.
  *
  * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
  * errors from `inner` are passed on.

@@ -27,6 +27,11 @@ struct ms_kv_reader {
     int (*walk)(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx);
     int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                    void *visit_ctx);
+    /*
+     * Accounts for work that does not read the store, in bytes of value data. Returns MS_EAGAIN if
+     * the caller must pause before doing that work. NULL if the reader never pauses.
+     */
+    int (*charge)(void *ctx, size_t cost_bytes);
     void *ctx;
 };
 

@@ -13,10 +13,9 @@
 /* If all reads except the oldest together hold this much memory, only the oldest read runs. */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
-int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,
-                          const struct ms_kv_reader *reader, const struct ms_op *op,
-                          struct ms_result_writer *writer, enum ms_result_code *code,
-                          size_t *cost_bytes)
+int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
+                          const struct ms_op *op, struct ms_result_writer *writer,
+                          enum ms_result_code *code, size_t *cost_bytes)
 {
     const size_t allowed_bytes = scheduler->count < BUSY_QUEUE_LENGTH ? TRY_BYTES : BUSY_TRY_BYTES;
     struct ms_incremental_scan scan;
@@ -28,16 +27,23 @@ int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,
     ms_incremental_scan_init(&scan);
     rc = ms_incremental_scan_begin(&scan, reader, allowed_bytes, &step_reader);
     if (rc == MS_OK) {
-        rc = ms_op_read(&step_reader, op, writer, code);
+        struct ms_op_reader op_reader;
+
+        ms_op_reader_init(&op_reader, op, writer);
+        op_reader.counts = &scheduler->counts;
+        rc = ms_op_reader_run(&op_reader, &step_reader, code);
+        ms_op_reader_fini(&op_reader);
     }
     *cost_bytes += scan.cost_bytes;
     return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
 }
 
-static void restart_read(struct ms_long_read *read, const struct ms_op *op)
+static void restart_read(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
+                         const struct ms_op *op)
 {
     read->result.used = 0;
     ms_op_reader_init(&read->op_reader, op, &read->result);
+    read->op_reader.counts = &scheduler->counts;
     ms_incremental_scan_init(&read->scan);
 }
 
@@ -49,7 +55,7 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
         ms_queue_init(&scheduler->round_robin);
     }
     *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
-    restart_read(read, op);
+    restart_read(scheduler, read, op);
     ms_queue_append(&scheduler->by_age, &read->age_node);
     ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
 }
@@ -93,7 +99,7 @@ int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_r
         rc = ms_op_reader_run(&read->op_reader, &step_reader, &read->code);
     } else if (rc == MS_ECOMPACTED) {
         ms_op_reader_fini(&read->op_reader);
-        restart_read(read, read->op_reader.op);
+        restart_read(scheduler, read, read->op_reader.op);
         rc = MS_EAGAIN;
     }
     scheduler->held_bytes -= read->held_bytes;

@@ -37,6 +37,7 @@ struct ms_read_scheduler {
     bool is_for_oldest; /* whether the current step goes to the oldest read */
     struct ms_queue by_age;
     struct ms_queue round_robin;
+    struct ms_count_cache counts;
 };
 
 /*
@@ -44,10 +45,9 @@ struct ms_read_scheduler {
  * *cost_bytes. Returns MS_EAGAIN if op exceeds the inline budget and should be queued, or MS_EBUSY
  * if it exceeds the budget and the queue is full.
  */
-int ms_read_scheduler_try(const struct ms_read_scheduler *scheduler,
-                          const struct ms_kv_reader *reader, const struct ms_op *op,
-                          struct ms_result_writer *writer, enum ms_result_code *code,
-                          size_t *cost_bytes);
+int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
+                          const struct ms_op *op, struct ms_result_writer *writer,
+                          enum ms_result_code *code, size_t *cost_bytes);
 
 /*
  * Queues an operation for which ms_read_scheduler_try() returned MS_EAGAIN. read and op must stay

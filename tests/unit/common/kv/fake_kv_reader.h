@@ -19,7 +19,8 @@ struct fake_kv_reader {
     struct ms_change changes[FAKE_CHANGES_MAX];
     uint64_t revision;
     uint64_t compact_revision;
-    size_t walks; /* number of walk calls so far */
+    size_t visits; /* number of keys that the walks have visited */
+    size_t walks;  /* number of walk calls so far */
 };
 
 /* Appends a put or a tombstone at the next revision. */
@@ -140,6 +141,7 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
             kv = (struct ms_kv){
                 .key = kv.key, .key_bytes = kv.key_bytes, .mod_revision = kv.mod_revision};
         }
+        fake->visits++;
         go_on = visit(visit_ctx, &kv);
     }
     free(all);

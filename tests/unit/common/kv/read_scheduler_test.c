@@ -1,7 +1,10 @@
 /*
- * Tests the scheduling order of long reads, and their restart after a history compaction.
+ * Tests the scheduling order of long reads, their restart after a history compaction, and the work
+ * that sorted and paginated reads cause.
  */
 #include "common/kv/read_scheduler.h"
+
+#include <stdio.h>
 
 #include "tests/unit/common/kv/fake_kv_reader.h"
 
@@ -42,4 +45,171 @@ Test(read_scheduler, read_restarts_when_its_revision_is_compacted)
     cr_assert_eq(result.kvs.count, 1);
     ms_read_scheduler_remove(&scheduler, reads);
     cr_assert_eq(scheduler.held_bytes, 0);
+}
+
+#define KEYS 300
+
+static char keys[KEYS][8];
+
+static void fill(const uint8_t *value, size_t value_bytes)
+{
+    fake = (struct fake_kv_reader){.revision = 1};
+    for (size_t i = 0; i < KEYS; i++) {
+        (void)snprintf(keys[i], sizeof(keys[i]), "k%03zu", i * 37 % KEYS);
+        fake_add(&fake, keys[i], value, value_bytes, false);
+    }
+}
+
+Test(read_scheduler, large_sorted_read_scans_once_and_emits_in_steps)
+{
+    static uint8_t value[MS_RANGE_SORT_BYTES / 100];
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
+    const struct ms_op op = {
+        .kind = MS_OP_RANGE, .range = fake_open_range("k"), .get.target = MS_SORT_MOD};
+    struct ms_op_result result;
+    uint64_t revision = 1;
+    struct ms_kv kv;
+    int rc;
+
+    fill(value, sizeof(value));
+    ms_read_scheduler_add(&scheduler, reads, &op);
+    do {
+        const size_t used = reads->result.used;
+
+        rc = ms_read_scheduler_step(&scheduler, reads, &kv_reader);
+        cr_assert_lt(reads->result.used - used, 1 << 20);
+    } while (rc == MS_EAGAIN);
+    cr_assert_eq(fake.visits, KEYS);
+    cr_assert_eq(ms_op_result_decode(reads->result.data, reads->result.used, &result), MS_OK);
+    while (ms_kv_list_next(&result.kvs, &kv)) {
+        cr_assert_eq(kv.mod_revision, ++revision);
+    }
+    cr_assert_eq(revision, fake.revision);
+    ms_read_scheduler_remove(&scheduler, reads);
+
+    /* A read that is canceled while it emits must free the rest of its sort buffer. */
+    ms_read_scheduler_add(&scheduler, reads, &op);
+    while (reads->result.used < sizeof(value)) {
+        cr_assert_eq(ms_read_scheduler_step(&scheduler, reads, &kv_reader), MS_EAGAIN);
+    }
+    ms_read_scheduler_remove(&scheduler, reads);
+    cr_assert_eq(scheduler.held_bytes, 0);
+}
+
+/* Runs an operation inline, or in steps if it exceeds the inline budget. */
+static void read_scheduled(const struct ms_op *op, struct ms_result_writer *body)
+{
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
+    enum ms_result_code code;
+    size_t cost_bytes = 0;
+    int rc = ms_read_scheduler_try(&scheduler, &kv_reader, op, body, &code, &cost_bytes);
+
+    if (rc == MS_EAGAIN) {
+        ms_read_scheduler_add(&scheduler, reads, op);
+        while (rc == MS_EAGAIN) {
+            rc = ms_read_scheduler_step(&scheduler, reads, &kv_reader);
+        }
+        body->used = 0;
+        cr_assert_eq(ms_result_bytes(body, reads->result.data, reads->result.used), MS_OK);
+        ms_read_scheduler_remove(&scheduler, reads);
+    }
+    cr_assert_eq(rc, MS_OK);
+}
+
+struct listing {
+    struct ms_range_filter filter;
+    uint64_t revision;
+    bool repeats_last_key;        /* a page starts at the last key of the previous page */
+    void (*between)(size_t page); /* changes the store after each page; may be NULL */
+};
+
+/*
+ * Lists all keys in pages, and compares each page with a read that has no count cache. Returns the
+ * number of keys that the listing visited.
+ */
+static size_t list_in_pages(const struct listing *listing)
+{
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
+    struct ms_result_writer expected = {.limit = MS_READ_BODY_MAX};
+    struct ms_result_writer body = expected;
+    char from[16] = "k";
+    size_t visits = 0;
+    bool more = true;
+
+    for (size_t page = 0; more; page++) {
+        const struct ms_op op = {
+            .kind = MS_OP_RANGE,
+            .range = fake_range(from, "l"),
+            .get = {.limit = 10, .revision = listing->revision, .filter = listing->filter}};
+        enum ms_result_code code;
+        struct ms_op_result result;
+        struct ms_kv kv;
+
+        expected.used = 0;
+        cr_assert_eq(ms_op_read(&kv_reader, &op, &expected, &code), MS_OK);
+        fake.visits = 0;
+        read_scheduled(&op, &body);
+        visits += fake.visits;
+        cr_assert_eq(body.used, expected.used);
+        cr_assert_arr_eq(body.data, expected.data, body.used, "page %zu", page);
+        cr_assert_eq(ms_op_result_decode(body.data, body.used, &result), MS_OK);
+        more = (result.flags & MS_OP_RESULT_MORE) != 0;
+        while (ms_kv_list_next(&result.kvs, &kv)) {
+            (void)snprintf(from, sizeof(from), "%.*s%s", (int)kv.key_bytes, (const char *)kv.key,
+                           listing->repeats_last_key ? "" : "!");
+        }
+        if (listing->between != NULL) {
+            listing->between(page);
+        }
+    }
+    ms_result_writer_fini(&expected);
+    ms_result_writer_fini(&body);
+    return visits;
+}
+
+/* Creates, updates and deletes keys inside and outside the rest of the range. */
+static void write_keys(size_t page)
+{
+    static char added[KEYS][16];
+
+    (void)snprintf(added[page], sizeof(added[page]), "k299/%zu", page);
+    fake_put(&fake, added[page], "new");
+    fake_put(&fake, added[page / 2], "updated or recreated");
+    if (page % 3 == 0) {
+        fake_delete(&fake, added[page]);
+    }
+    fake_put(&fake, "k", "before the next page");
+    fake_put(&fake, "l", "after the range");
+}
+
+/* Makes the history between two pages too long to be worth reading. */
+static void write_too_much(size_t page)
+{
+    static uint8_t value[4 << 20];
+
+    fake_add(&fake, "a", value, sizeof(value), false);
+    write_keys(page);
+}
+
+Test(read_scheduler, only_the_first_page_of_a_listing_counts_the_range)
+{
+    const struct listing listings[] = {
+        {.revision = 0},
+        {.repeats_last_key = true},
+        {.filter = {.min_mod_revision = KEYS / 4}},
+        {.revision = KEYS, .between = write_keys},
+        {.between = write_keys},
+    };
+
+    for (size_t i = 0; i < sizeof(listings) / sizeof(listings[0]); i++) {
+        scheduler = (struct ms_read_scheduler){.count = 0};
+        fill((const uint8_t *)"v", 1);
+        cr_assert_lt(list_in_pages(&listings[i]), 3 * KEYS, "listing %zu", i);
+    }
+}
+
+Test(read_scheduler, a_page_is_counted_again_after_many_writes)
+{
+    fill((const uint8_t *)"v", 1);
+    cr_assert_gt(list_in_pages(&(struct listing){.between = write_too_much}), 10 * KEYS);
 }

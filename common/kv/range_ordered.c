@@ -1,0 +1,169 @@
+/*
+ * Range reads in ascending key order, and their use of the count cache.
+ */
+#include <string.h>
+
+#include "common/kv/range_private.h"
+
+/*
+ * The next page of a listing starts after the last key of the previous page, or repeats that key.
+ * The range whose count is cached therefore begins at one of this many first keys of the page.
+ */
+#define CACHED_START_KEYS 2
+
+static uint64_t read_revision(const struct query *query)
+{
+    return query->op->get.revision != 0 ? query->op->get.revision : query->summary.revision;
+}
+
+/* Returns the part of the requested range that begins at a key. */
+static struct ms_key_range range_from(const struct query *query, const uint8_t *key,
+                                      size_t key_bytes)
+{
+    struct ms_key_range range = query->op->range;
+
+    range.key = key;
+    range.key_bytes = key_bytes;
+    return range;
+}
+
+/* Looks for a cached count of the range that begins at kv, which has not been counted yet. */
+static void find_cached_count(struct ordered *ordered, const struct ms_kv *kv)
+{
+    const struct query *query = ordered->query;
+    const struct ms_key_range range = range_from(query, kv->key, kv->key_bytes);
+    const struct ms_range_id id = ms_range_id_of(&range);
+
+    if (ms_count_cache_find(query->options.counts, &id, read_revision(query), &ordered->cached)) {
+        memcpy(ordered->start, kv->key, kv->key_bytes);
+        ordered->start_bytes = kv->key_bytes;
+        ordered->keys_before_start = query->summary.count;
+    }
+}
+
+/* Counts a key. If it is the first key beyond the limit, notes that the next page begins there. */
+static void count_key(struct ordered *ordered, const struct ms_kv *kv)
+{
+    struct query *query = ordered->query;
+
+    if (query->options.counts != NULL && ordered->keys_before_next == 0 &&
+        limit_remaining(query) == 0) {
+        const struct ms_key_range range = range_from(query, kv->key, kv->key_bytes);
+
+        ordered->next = ms_range_id_of(&range);
+        ordered->keys_before_next = query->summary.count;
+    }
+    query->summary.count++;
+}
+
+static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
+{
+    struct ordered *ordered = ctx;
+    struct query *query = ordered->query;
+    const struct ms_range_filter *filter = &query->op->get.filter;
+
+    if (query->summary.count < CACHED_START_KEYS && query->options.counts != NULL &&
+        query->op->get.limit > 0 && ordered->cached.keys == 0) {
+        find_cached_count(ordered, kv);
+    }
+    count_key(ordered, kv);
+    if (!matches_filter(filter, kv)) {
+        return true;
+    }
+    query->matched++;
+    if (limit_remaining(query) > 0) {
+        if (!emit_key(query, kv)) {
+            return false;
+        }
+        /* With a filter, only a further match shows that the limit omitted keys. */
+        if (limit_remaining(query) > 0 || ms_range_filter_is_set(filter)) {
+            return true;
+        }
+    } else if (query->options.counts == NULL) {
+        return true; /* A second scan would change the scan count; see MS_RANGE_SORT_BYTES. */
+    }
+    memcpy(ordered->last, kv->key, kv->key_bytes);
+    ordered->last_bytes = kv->key_bytes;
+    return false;
+}
+
+static bool on_remaining_key(void *ctx, const struct ms_kv *kv)
+{
+    struct ordered *ordered = ctx;
+
+    count_key(ordered, kv);
+    return ordered->total == 0;
+}
+
+/* Sets ordered->total from the cached count, if that count can be brought up to date. */
+static int use_cached_count(struct ordered *ordered)
+{
+    const struct query *query = ordered->query;
+    const struct ms_key_range range = range_from(query, ordered->start, ordered->start_bytes);
+    uint64_t keys = 0;
+    int rc =
+        ms_range_count_at(query->kv_reader, &range, &ordered->cached, read_revision(query), &keys);
+
+    if (rc == MS_OK) {
+        ordered->total = ordered->keys_before_start + keys;
+    }
+    return rc == MS_ENOENT ? MS_OK : rc;
+}
+
+/* Replaces the cached count of this page with that of the next page, if one follows. */
+static void update_count_cache(const struct ordered *ordered)
+{
+    const struct query *query = ordered->query;
+
+    if (ordered->cached.keys > 0) {
+        ms_count_cache_remove(query->options.counts, &ordered->cached);
+    }
+    if (ordered->keys_before_next > 0) {
+        const struct ms_range_count next = {.id = ordered->next,
+                                            .revision = read_revision(query),
+                                            .keys =
+                                                query->summary.count - ordered->keys_before_next};
+
+        ms_count_cache_add(query->options.counts, &next);
+    }
+}
+
+static int count_remaining(struct ordered *ordered, const struct ms_scan *bounds)
+{
+    struct query *query = ordered->query;
+    struct ms_scan rest = *bounds;
+    int rc;
+
+    rest.from = ordered->last;
+    rest.from_bytes = ordered->last_bytes;
+    rest.after = true;
+    rest.keys_only = true;
+    rc = query->kv_reader->walk(query->kv_reader->ctx, &rest, on_remaining_key, ordered);
+    if (rc == MS_OK && ordered->total > 0) {
+        query->summary.count = ordered->total;
+    }
+    if (!ms_range_filter_is_set(&query->op->get.filter)) {
+        query->matched = query->summary.count;
+    }
+    return rc;
+}
+
+int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds)
+{
+    const struct query *query = ordered->query;
+    int rc = MS_OK;
+
+    if (ordered->last_bytes == 0) {
+        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_ordered_key, ordered);
+        if (rc == MS_OK && ordered->last_bytes > 0 && ordered->cached.keys > 0) {
+            rc = use_cached_count(ordered);
+        }
+    }
+    if (rc == MS_OK && ordered->last_bytes > 0) {
+        rc = count_remaining(ordered, bounds);
+    }
+    if (rc == MS_OK && query->rc == MS_OK) {
+        update_count_cache(ordered);
+    }
+    return rc;
+}
