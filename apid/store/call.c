@@ -23,6 +23,14 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
     return true;
 }
 
+void call_extend(struct store_call *call, struct ms_instant deadline)
+{
+    if (deadline.ns > call->deadline.ns) {
+        call->deadline = deadline;
+        ms_heap_set_key(&call->store->deadlines, &call->timer, deadline.ns);
+    }
+}
+
 void call_unlink(struct store_call *call)
 {
     struct store *store = call->store;

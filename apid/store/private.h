@@ -97,6 +97,9 @@ struct store_call_kind {
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
                 size_t bytes);
 
+/* Moves the deadline of a pending call to `deadline`, if that is later. */
+void call_extend(struct store_call *call, struct ms_instant deadline);
+
 /* Removes a call from all queues and from the deadline heap. Does not call done. */
 void call_unlink(struct store_call *call);
 

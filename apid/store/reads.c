@@ -93,6 +93,7 @@ static void begin_steps(struct store *store, struct store_read_request *req)
         call_fail(&req->call, STORE_BUSY);
         return;
     }
+    call_extend(&req->call, req->scan_deadline);
     req->steps->req = req;
     ms_read_scheduler_add(&store->view.scheduler, &req->steps->read, req->op);
 }

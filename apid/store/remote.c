@@ -112,6 +112,11 @@ void remote_send(struct store *store)
 
 void remote_start(struct store *store, struct store_read_request *req)
 {
+    const struct ms_op *op = req->op;
+
+    if (op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range))) {
+        call_extend(&req->call, req->scan_deadline);
+    }
     /* cannot fail: the table holds STORE_CALLS_MAX entries */
     (void)inflight_add(&store->remote, &req->inflight);
     remote_send(store);

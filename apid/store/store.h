@@ -149,6 +149,11 @@ struct store_read_request {
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
+    /*
+     * If this time is later than call.deadline, it replaces that deadline once an operation that
+     * may scan a range has passed the read barrier. Waiting for a leader is not extended.
+     */
+    struct ms_instant scan_deadline;
     bool serializable; /* read local state without a barrier; otherwise the read is linearizable */
     bool wants_revision; /* also return the store revision for a single-key lookup */
     /* The remaining fields are private to the store. */

@@ -368,6 +368,9 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     rpc->reply = *reply;
     rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
+    if (input->timeout_ms > v3->timeout_ms) {
+        rpc->scan_deadline = ms_clock_add_ms(ms_clock_now(), input->timeout_ms);
+    }
     if (rpc_is_long_lived(reply->call)) {
         rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);

@@ -124,9 +124,16 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text)
     rpc_finish(rpc, code, &response);
 }
 
+/* Returns true if a timeout was caused by the client's deadline, and not by the request timeout. */
+static bool is_client_timeout(const struct rpc *rpc)
+{
+    return rpc->has_client_deadline ||
+           (rpc->scan_deadline.ns != 0 && rpc->scan_deadline.ns <= ms_clock_now().ns);
+}
+
 void rpc_reject(struct rpc *rpc, enum v3_error error)
 {
-    if (error == V3_ERROR_TIMED_OUT && rpc->has_client_deadline) {
+    if (error == V3_ERROR_TIMED_OUT && is_client_timeout(rpc)) {
         error = V3_ERROR_DEADLINE;
     }
     rpc_end(rpc, v3_error_code(error), v3_error_text(error));
@@ -207,7 +214,14 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 static void read(struct rpc *rpc, const struct store_read_request *request, rpc_next *next)
 {
     rpc->read_request = *request;
+    rpc->read_request.scan_deadline = rpc->scan_deadline;
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
+    if (request->leases != NULL && rpc->scan_deadline.ns != 0) {
+        /* A long list takes many queries. The request timeout then applies to each of them. */
+        const struct ms_instant due = ms_clock_add_ms(ms_clock_now(), rpc->timeout_ms);
+
+        rpc->read_request.call.deadline = due.ns < rpc->scan_deadline.ns ? due : rpc->scan_deadline;
+    }
     store_read(rpc->v3->store, &rpc->read_request);
 }
 

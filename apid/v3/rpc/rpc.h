@@ -52,6 +52,9 @@ struct rpc {
     struct v3_response_header header;
     struct ms_instant started; /* Store calls time out timeout_ms after this time. */
     uint64_t timeout_ms;
+    /* The client's deadline if it exceeds the node's request timeout, or 0. Scans may run until
+     * then. */
+    struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
     rpc_handler *handler;    /* NULL if the method is known but not implemented. */
     struct v3_span requests; /* Encoded requests that have not been processed yet. */

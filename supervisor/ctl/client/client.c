@@ -137,16 +137,24 @@ static int begin(const struct client *client, struct http_client *http, const st
                  struct ms_err *err)
 {
     char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
+    char timeout[48] = "Grpc-Timeout:";
     const char *const headers[] = {
         "Content-Type: application/json",
         "Expect:", /* A header without a value makes libcurl omit it. */
         call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
+        timeout,
         client->authorization,
         NULL,
     };
     const struct http_client_request request = {
         .url = url, .headers = headers, .body = call->body, .is_stream = call->is_stream};
 
+    if (strcmp(call->path, "kv/range") == 0) {
+        /* Allow a long read to run beyond the server's request timeout. The client gives up first.
+         */
+        (void)snprintf(timeout, sizeof(timeout), "Grpc-Timeout: %lluS",
+                       (unsigned long long)client->options.timeout_ms / 1000 + 2);
+    }
     (void)snprintf(url, sizeof(url), "%s/v3/%s", client->endpoints[client->current], call->path);
     return http_client_begin(http, &request, err);
 }

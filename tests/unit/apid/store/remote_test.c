@@ -409,6 +409,40 @@ Test(remote, a_deadline_ends_the_wait)
     (void)close(fd);
 }
 
+/* Starts a range read of the etcd API with the given client timeout, and returns the socket. */
+static int start_range(const char *timeout)
+{
+    static const char body[] = "{\"key\":\"AA==\",\"range_end\":\"AA==\"}";
+    int fd = fixture_connect(fixture.port);
+    char request[256];
+
+    (void)snprintf(request, sizeof(request),
+                   "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nGrpc-Timeout: %s\r\n"
+                   "Content-Length: %zu\r\n\r\n%s",
+                   timeout, strlen(body), body);
+    fixture_send(fd, request);
+    return fd;
+}
+
+Test(remote, a_scan_may_run_until_a_longer_client_deadline)
+{
+    struct listing listing;
+    int patient;
+    int fd;
+
+    start(50);
+    patient = start_range("1H");
+    expect_list(&listing);
+    cr_assert_gt(listing.read.deadline_ns, ms_clock_add_ms(ms_clock_now(), 3000000).ns);
+    /* A later read reaches its own deadline, which is also beyond the request timeout. */
+    fd = start_range("100m");
+    cr_assert_not_null(strstr(fixture_receive(fd, false), "context deadline exceeded"));
+    respond_list(&listing, "d", "", 0);
+    fixture_expect_start(fixture_receive(patient, false), "HTTP/1.1 200");
+    (void)close(fd);
+    (void)close(patient);
+}
+
 /* ---- protocol violations ------------------------------------------------------------------- */
 
 Test(remote, malformed_results_are_rejected)
