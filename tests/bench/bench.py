@@ -5,7 +5,7 @@
 
 Parts:
     one node          throughput, grpc, watch, leases, memory, million, start
-    storage engines   engines, tenmillion, snapshot
+    storage engines   engines, tenmillion, snapshot, growth
     three nodes       cluster, failover, catchup
 
 The rounds of all servers are interleaved, so that a change in the machine's speed affects them
@@ -22,6 +22,7 @@ import tempfile
 
 import cluster
 import engines
+import growth
 import grpc_calls
 import single
 import streams
@@ -55,14 +56,14 @@ def etcd_version():
 
 
 def main():
-    names = list(ONE_NODE) + list(engines.PARTS) + list(cluster.PARTS)
+    names = list(ONE_NODE) + list(engines.PARTS) + list(growth.PARTS) + list(cluster.PARTS)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build", required=True)
     parser.add_argument("--parts", default=",".join(names), help="comma-separated subset of " + ",".join(names))
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     parser.add_argument("--keys", type=int, default=single.MILLION,
-                        help="number of keys for the parts million, snapshot and catchup")
+                        help="number of keys for the parts million, snapshot, growth and catchup")
     parser.add_argument("--many", type=int, default=10 * single.MILLION,
                         help="number of keys for the part tenmillion")
     parser.add_argument("--watches", type=int, default=single.MILLION,
@@ -83,7 +84,7 @@ def main():
     directory = tempfile.mkdtemp(prefix="bench-data-", dir=args.build)
     try:
         run_single(results, selected, directory, args)
-        for name, part in {**engines.PARTS, **cluster.PARTS}.items():
+        for name, part in {**engines.PARTS, **growth.PARTS, **cluster.PARTS}.items():
             if name in selected:
                 print(f"  measuring {name}", flush=True)
                 part(results, directory, args)
@@ -91,7 +92,8 @@ def main():
         shutil.rmtree(directory, ignore_errors=True)
 
     rows = rows_of(results, GOALS)
-    print_table(rows)
+    if rows:
+        print_table(rows)
     with open(os.path.join(args.build, "bench.json"), "w", encoding="utf-8") as f:
         json.dump({"machine": machine(), "etcd_version": etcd_version(), "command": sys.argv, "rounds": args.rounds,
                    "seconds": args.seconds, "rows": rows, "samples": results.samples}, f, indent=1)
