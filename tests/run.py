@@ -215,6 +215,8 @@ def crash_jobs(build):
     if WITH_ROCKSDB:
         jobs += [Step("crash@rocksdb", *crash, rocksdb_seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
                  Step("cluster@mixed", *cluster, rocksdb_seconds, "--mixed")]
+    jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1",
+                     *(["--mixed"] if WITH_ROCKSDB else [])))
     for job in jobs:
         job.exclusive = job.verbose = True
         job.skip_if(SANITIZERS and job.name != "crash", "runs only without sanitizers")
@@ -297,6 +299,8 @@ def build(jobs):
         targets.insert(0, "all")
     if any(isinstance(job, Unittest) or job.name in ("etcdctl", "python-clients") for job in jobs):
         targets.append("etcd")
+    if any(job.name.endswith("/upgrade") for job in jobs):
+        targets.append(f"{BUILD}/metastore-v1")
     quiet = [] if os.environ.get("V") else ["--silent"]
     command = MAKE + quiet + ["--output-sync=target", f"-j{len(os.sched_getaffinity(0))}"]
     return subprocess.run(command + list(dict.fromkeys(targets)), check=False).returncode == 0

@@ -1,6 +1,7 @@
 #include "raftd/peer/handshake_codec.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/le.h"
@@ -8,7 +9,8 @@
 
 enum preamble_offset {
     OFFSET_MAGIC = 0,
-    OFFSET_VERSION = 4,
+    OFFSET_VERSION_MAX = 4,
+    OFFSET_VERSION_MIN = 5,
     OFFSET_PREAMBLE_FLAGS = 6,
     OFFSET_PUBLIC_KEY = 8,
 };
@@ -43,13 +45,43 @@ void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *ou
 {
     *out = (struct peer_preamble){0};
     memcpy(out->bytes + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4);
-    ms_le_put_u16(out->bytes + OFFSET_VERSION, PEER_HANDSHAKE_VERSION);
+    out->bytes[OFFSET_VERSION_MAX] = PEER_HANDSHAKE_VERSION_MAX;
+    out->bytes[OFFSET_VERSION_MIN] = PEER_HANDSHAKE_VERSION_MIN;
     if (encrypted) {
         ms_le_put_u16(out->bytes + OFFSET_PREAMBLE_FLAGS, FLAG_ENCRYPTED);
         randombytes_buf(out->secret, sizeof(out->secret));
         /* This call succeeds for every secret key. */
         (void)crypto_scalarmult_base(out->bytes + OFFSET_PUBLIC_KEY, out->secret);
     }
+}
+
+unsigned peer_handshake_codec_negotiate(const uint8_t *preamble)
+{
+    const unsigned theirs = preamble[OFFSET_VERSION_MAX];
+    const unsigned highest =
+        theirs < PEER_HANDSHAKE_VERSION_MAX ? theirs : PEER_HANDSHAKE_VERSION_MAX;
+
+    return highest >= PEER_HANDSHAKE_VERSION_MIN && highest >= preamble[OFFSET_VERSION_MIN]
+               ? highest
+               : 0;
+}
+
+void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
+                                            char text[PEER_HANDSHAKE_TEXT_MAX])
+{
+    if (preamble[OFFSET_VERSION_MIN] == 0) {
+        (void)snprintf(
+            text, PEER_HANDSHAKE_TEXT_MAX,
+            "the peer runs a build without version negotiation, which cannot form a "
+            "cluster with this build; stop all members, upgrade them, and start them again");
+        return;
+    }
+    (void)snprintf(
+        text, PEER_HANDSHAKE_TEXT_MAX,
+        "the peer supports protocol versions %u to %u, and this build supports %u to %u; "
+        "upgrade one release at a time",
+        preamble[OFFSET_VERSION_MIN], preamble[OFFSET_VERSION_MAX], PEER_HANDSHAKE_VERSION_MIN,
+        PEER_HANDSHAKE_VERSION_MAX);
 }
 
 int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
@@ -62,7 +94,7 @@ int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
     /*
      * Check the version first, because other versions may define the remaining fields differently.
      */
-    if (ms_le_get_u16(preamble + OFFSET_VERSION) != PEER_HANDSHAKE_VERSION) {
+    if (peer_handshake_codec_negotiate(preamble) == 0) {
         return MS_EUNAVAILABLE;
     }
     if ((flags & ~FLAG_ENCRYPTED) != 0) {

@@ -5,9 +5,14 @@
  *
  *   offset size (little-endian)
  *        0    4  PEER_HANDSHAKE_MAGIC
- *        4    2  protocol version
+ *        4    1  highest protocol version that the sender supports
+ *        5    1  lowest protocol version that the sender supports
  *        6    2  flags: bit 0 means encrypted
  *        8   32  ephemeral X25519 public key if encrypted, otherwise zero
+ *
+ * The connection uses the highest version that both sides support. Builds without negotiation send
+ * version 2, and 0 as the lowest version. They skip log entries that they do not understand, so no
+ * later build accepts them.
  *
  * On an encrypted connection, both sides derive one key per direction from the key exchange, both
  * preambles and the cluster key. A node without the cluster key can neither decrypt nor forge
@@ -44,7 +49,8 @@
 #include "raftd/peer/encryption.h"
 #include "raftd/peer/identity.h"
 
-#define PEER_HANDSHAKE_VERSION        2u
+#define PEER_HANDSHAKE_VERSION_MIN    3u
+#define PEER_HANDSHAKE_VERSION_MAX    3u
 #define PEER_HANDSHAKE_MAGIC          "MSPR"
 #define PEER_HANDSHAKE_PREAMBLE_BYTES 40u
 #define PEER_HANDSHAKE_HELLO_BYTES    56u
@@ -69,9 +75,17 @@ void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *ou
 
 /*
  * Validates the remote preamble. Returns MS_EPROTO if it is malformed, MS_EUNAVAILABLE if the
- * protocol version differs, and MS_EPERM if only one side uses encryption.
+ * two sides have no protocol version in common, and MS_EPERM if only one side uses encryption.
  */
 int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted);
+
+/* Returns the highest protocol version that this build shares with a remote preamble, or 0. */
+unsigned peer_handshake_codec_negotiate(const uint8_t *preamble);
+
+/* Explains to the operator why a remote preamble has no protocol version in common with this build.
+ */
+void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
+                                            char text[PEER_HANDSHAKE_TEXT_MAX]);
 
 /*
  * Derives the keys of an encrypted connection and wipes the secret in `mine`. `theirs` must be a

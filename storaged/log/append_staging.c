@@ -4,6 +4,9 @@
 #include "storaged/log/append_staging.h"
 
 #include "common/conf_state.h"
+#include "common/identity_file.h"
+#include "common/kv/command.h"
+#include "common/version.h"
 
 void append_staging_begin(struct append_staging *staging, uint64_t *seq)
 {
@@ -56,6 +59,31 @@ static int decode_chunk(struct append_staging *staging)
     return MS_OK;
 }
 
+/*
+ * Marks the data directory before the log receives an entry that raises the cluster version. The
+ * entries after it may be acknowledged before this node applies any of them, so an older build must
+ * not open this log. A version that this build does not support stops the applier instead.
+ */
+static int require_versions(const struct append_staging *staging, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < staging->chunk_count && rc == MS_OK; i++) {
+        const struct log_entry *entry = &staging->chunk[i];
+        struct ms_command command;
+
+        if (entry->type == MS_ENTRY_NORMAL &&
+            entry->data_bytes == MS_COMMAND_HEADER_BYTES + sizeof(command.cluster_version) &&
+            ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK &&
+            command.kind == MS_COMMAND_CLUSTER_VERSION &&
+            command.cluster_version <= ms_version_cluster_max()) {
+            rc = ms_identity_file_require_version(staging->node_dir,
+                                                  (uint32_t)command.cluster_version, err);
+        }
+    }
+    return rc;
+}
+
 static int stage_append(struct append_staging *staging, struct log_store *store, struct ms_err *err)
 {
     const struct ms_log_append *append = (const void *)staging->message.body;
@@ -64,6 +92,9 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
         const struct ms_hard_state *hard_state;
         int rc = staging->has_chunk ? MS_OK : decode_chunk(staging);
 
+        if (rc == MS_OK) {
+            rc = require_versions(staging, err);
+        }
         if (rc != MS_OK) {
             return rc;
         }

@@ -34,6 +34,7 @@ typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 struct append_staging {
     append_staging_claim *claim; /* Callback supplied by the caller. */
     void *ctx;
+    const char *node_dir; /* Borrowed. The data directory that contains the log. */
     bool busy;
     struct ms_ipc_message message;
     struct ms_entries entries;

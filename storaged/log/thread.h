@@ -34,6 +34,7 @@ struct log_thread_options {
     struct ms_metrics *metrics;  /* Borrowed. May be NULL. */
     append_staging_claim *claim; /* Called on the log thread, with `ctx` as its first argument. */
     void *ctx;
+    const char *node_dir; /* Borrowed. The data directory that contains the log. */
 };
 
 /* A new log link, and the configuration to send in the link's initial LOG_STATE message. */

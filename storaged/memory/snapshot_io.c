@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/engine/version_record.h"
 #include "storaged/memory/private.h"
 
 /* An export starts a new read transaction after this many items or bytes. */
@@ -98,7 +99,10 @@ int memory_snapshot_begin(struct engine *base, struct engine_snapshot **out, str
     }
     snapshot->engine = engine;
     snapshot->info.compacted_to = engine->meta.compacted_to;
-    rc = ms_memdb_read_create(engine->db, &snapshot->read, err);
+    rc = version_record_load(base, &snapshot->info.cluster_version, err);
+    if (rc == MS_OK) {
+        rc = ms_memdb_read_create(engine->db, &snapshot->read, err);
+    }
     if (rc != MS_OK) {
         goto out;
     }

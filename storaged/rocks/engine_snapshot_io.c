@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"
 
 /* An installation writes its batch once the batch has this many bytes. */
@@ -41,6 +42,9 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
     snapshot->info.compacted_to = engine->meta.compacted_to;
     rc = rocks_engine_load_conf(engine->db, snapshot->view, snapshot->info.conf,
                                 &snapshot->info.conf_bytes, err);
+    if (rc == MS_OK) {
+        rc = version_record_load(base, &snapshot->info.cluster_version, err);
+    }
     if (rc != MS_OK) {
         rocks_view_release(engine->db, snapshot->view);
         free(snapshot);

@@ -13,7 +13,8 @@
  * The concatenated payloads form a stream that starts with a header:
  *
  *   0  8  SNAPSHOT_MAGIC
- *   8  4  SNAPSHOT_FORMAT; format 1 has no compressed chunks and no engine name
+ *   8  4  format: the cluster version of the state plus 1, so that a build rejects the
+ *         snapshots of later versions; format 1 has no compressed chunks and no engine name
  *  12  4  length of the encoded configuration
  *  16  8  applied index
  *  24  8  term of the applied index
@@ -40,7 +41,9 @@
 #ifndef METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 #define METASTORE_STORAGED_SNAPSHOT_FORMAT_H
 
-#define SNAPSHOT_MAGIC  "MSSNAP\r\n"
+#define SNAPSHOT_MAGIC "MSSNAP\r\n"
+
+/* The format of cluster version 1. */
 #define SNAPSHOT_FORMAT 2
 
 /* The old format without compression. It can be read but is no longer written. */

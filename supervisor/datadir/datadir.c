@@ -18,12 +18,13 @@
 
 #include "common/decimal.h"
 #include "common/file.h"
+#include "common/identity_file.h"
+#include "common/version.h"
 #include "supervisor/worker/process.h"
 
 #define LOCK_NAME          "lock"
-#define IDENTITY_NAME      "identity"
+#define IDENTITY_NAME      MS_IDENTITY_FILE_NAME
 #define IDENTITY_TEMP      "identity.new"
-#define IDENTITY_FORMAT    1
 #define IDENTITY_BYTES_MAX 512
 #define DATA_ID_DIGITS     16
 #define DIR_MODE           0700
@@ -205,8 +206,8 @@ static int generate_data_id(uint64_t *out, struct ms_err *err)
     return MS_OK;
 }
 
-static int write_identity(const struct datadir *datadir, const struct ms_config *config, bool used,
-                          struct ms_err *err)
+static int write_identity(const struct datadir *datadir, const struct ms_config *config,
+                          uint64_t format, bool used, struct ms_err *err)
 {
     char text[IDENTITY_BYTES_MAX];
     int dir_fd = datadir->dir_fd;
@@ -214,11 +215,12 @@ static int write_identity(const struct datadir *datadir, const struct ms_config 
     int len;
     int fd;
 
-    len = snprintf(
-        text, sizeof(text),
-        "format = %d\nid = %" PRIu64 "\ndata-id = %0*" PRIx64 "\nstorage = %s\nraft-log = %s\n%s",
-        IDENTITY_FORMAT, config->id, DATA_ID_DIGITS, datadir->data_id,
-        storage_name(config->storage), raft_log_name(config->raft_log), used ? "used = yes\n" : "");
+    len = snprintf(text, sizeof(text),
+                   "format = %" PRIu64 "\nid = %" PRIu64 "\ndata-id = %0*" PRIx64
+                   "\nstorage = %s\nraft-log = %s\n%s",
+                   format, config->id, DATA_ID_DIGITS, datadir->data_id,
+                   storage_name(config->storage), raft_log_name(config->raft_log),
+                   used ? "used = yes\n" : "");
     fd = openat(dir_fd, IDENTITY_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
                 FILE_MODE);
     if (fd < 0) {
@@ -333,17 +335,24 @@ static int parse_identity(char *text, const char *node_dir, struct identity *out
             return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s line %u is invalid", node_dir,
                               IDENTITY_NAME, number);
         }
+        /* A later version may have added lines that this build cannot parse. */
+        if (out->format > ms_version_cluster_max()) {
+            return ms_version_check_cluster(out->format, node_dir, err);
+        }
     }
-    if (out->format != IDENTITY_FORMAT) {
-        return ms_err_set(err, MS_ECORRUPT, 0,
-                          "%s/%s has format %" PRIu64 ", but this version supports only format "
-                          "%d",
-                          node_dir, IDENTITY_NAME, out->format, IDENTITY_FORMAT);
-    }
-    if (out->id == 0 || out->data_id == 0 || out->storage[0] == '\0' || out->raft_log[0] == '\0') {
+    if (out->format == 0 || out->id == 0 || out->data_id == 0 || out->storage[0] == '\0' ||
+        out->raft_log[0] == '\0') {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s is incomplete", node_dir, IDENTITY_NAME);
     }
     return MS_OK;
+}
+
+static int load_identity(int dir_fd, const char *node_dir, struct identity *out, struct ms_err *err)
+{
+    char text[IDENTITY_BYTES_MAX];
+    int rc = read_identity(dir_fd, node_dir, text, err);
+
+    return rc == MS_OK ? parse_identity(text, node_dir, out, err) : rc;
 }
 
 static int compare_identity(const struct identity *found, const struct ms_config *config,
@@ -381,26 +390,21 @@ static int make_identity(struct datadir *datadir, const struct ms_config *config
     if (rc == MS_OK) {
         rc = generate_data_id(&datadir->data_id, err);
     }
-    return rc == MS_OK ? write_identity(datadir, config, false, err) : rc;
+    return rc == MS_OK ? write_identity(datadir, config, MS_CLUSTER_VERSION_1, false, err) : rc;
 }
 
 static int check_identity(struct datadir *datadir, const struct ms_config *config,
                           struct ms_err *err)
 {
-    char text[IDENTITY_BYTES_MAX];
     struct identity found;
-    int rc;
+    int rc = load_identity(datadir->dir_fd, config->node_dir, &found, err);
 
-    rc = read_identity(datadir->dir_fd, config->node_dir, text, err);
     if (rc == MS_ENOENT) {
         return make_identity(datadir, config, err);
     }
     /* The process that wrote the file may have died before it synced the directory. */
     if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
-    }
-    if (rc == MS_OK) {
-        rc = parse_identity(text, config->node_dir, &found, err);
     }
     if (rc == MS_OK) {
         rc = compare_identity(&found, config, err);
@@ -415,6 +419,7 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     struct datadir opened = {.dir_fd = -1, .lock_fd = -1};
+    struct identity found;
     int rc;
 
     rc = make_with_parents(config->node_dir, err);
@@ -424,6 +429,11 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
     opened.dir_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opened.dir_fd < 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
+        goto out;
+    }
+    /* Taking the lock writes a file. check_identity() reports all other errors under the lock. */
+    if (load_identity(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
+        rc = MS_EVERSION;
         goto out;
     }
     rc = take_lock(opened.dir_fd, config->node_dir, &opened.lock_fd, err);
@@ -489,7 +499,6 @@ static int interpret_identity(const struct identity *found, const char *node_dir
 int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
-    char text[IDENTITY_BYTES_MAX];
     struct identity found;
     int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc;
@@ -500,10 +509,7 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
     }
     rc = share_lock(dir_fd, node_dir, &info.lock_fd, err);
     if (rc == MS_OK) {
-        rc = read_identity(dir_fd, node_dir, text, err);
-    }
-    if (rc == MS_OK) {
-        rc = parse_identity(text, node_dir, &found, err);
+        rc = load_identity(dir_fd, node_dir, &found, err);
     }
     if (rc == MS_OK) {
         rc = interpret_identity(&found, node_dir, &info, err);
@@ -520,7 +526,19 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err)
 {
-    return write_identity(datadir, config, true, err);
+    struct identity found;
+    int rc;
+
+    /* storaged may raise the format at any time. */
+    if (!ms_identity_file_lock(datadir->dir_fd)) {
+        return ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", config->node_dir);
+    }
+    rc = load_identity(datadir->dir_fd, config->node_dir, &found, err);
+    if (rc == MS_OK) {
+        rc = write_identity(datadir, config, found.format, true, err);
+    }
+    (void)flock(datadir->dir_fd, LOCK_UN);
+    return rc;
 }
 
 void datadir_close(struct datadir *datadir)

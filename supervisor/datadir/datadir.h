@@ -14,6 +14,7 @@
  *     raft-log = wal
  *     used = yes
  *
+ * format is the cluster version that the directory requires (common/identity_file.h).
  * data-id is a random number generated when the directory is created. Other members use it to
  * detect that a node has lost the data it voted with. The "used" line is added later, once the node
  * has applied entries.
@@ -43,6 +44,7 @@ struct datadir {
  *
  *   MS_EBUSY     Another process holds the lock. The message gives its pid.
  *   MS_EINVAL    The member id, storage engine or log type differs from the configuration.
+ *   MS_EVERSION  The directory requires a later cluster version. Nothing was written.
  *   MS_ECORRUPT  The identity file cannot be parsed.
  *   MS_EIO       Any other failure, such as a read-only file system or missing permissions.
  */
@@ -67,7 +69,7 @@ struct datadir_info {
  * prevents a node from starting until out->lock_fd is closed.
  *
  * Returns MS_EBUSY if a node is running on the directory, and MS_ENOENT if the directory or its
- * identity file does not exist. Returns MS_ECORRUPT and MS_EIO as datadir_open() does.
+ * identity file does not exist. Returns the other errors as datadir_open() does.
  */
 int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_err *err);
 

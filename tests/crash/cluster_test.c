@@ -10,7 +10,7 @@
  *   - Every watch saw exactly the changes to its keys.
  *
  * --storage and --raft-log select the backends of all members. --mixed gives the members different
- * backends.
+ * backends. --upgrade-from runs a rolling upgrade from an older build instead of the faults.
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -24,6 +24,7 @@
 #include "common/clock.h"
 #include "tests/crash/cluster_client.h"
 #include "tests/crash/cluster_faults.h"
+#include "tests/crash/cluster_upgrade.h"
 #include "tests/crash/history.h"
 #include "tests/crash/watchers.h"
 #include "tests/seed.h"
@@ -71,6 +72,7 @@ static struct cluster cluster;
 static struct cluster_clients clients;
 static struct faults faults;
 static struct watchers watchers;
+static const char *old_binary; /* The argument of --upgrade-from, or NULL. */
 
 static void pause_a_little(void)
 {
@@ -225,6 +227,7 @@ static void wait_until_states_agree(void)
 static void start_initial_members(void)
 {
     for (size_t i = 0; i < cluster.initial_members; i++) {
+        cluster.nodes[i].node.binary = old_binary;
         cluster_spawn(&cluster, i);
     }
     for (size_t i = 0; i < cluster.initial_members; i++) {
@@ -254,8 +257,13 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
         cluster_client_start(&client_threads[i], &clients, i, seed + 1 + i);
     }
     watchers_start(&watchers, &clients, seed);
-    faults_run(&faults, (uint64_t)seconds * 1000);
-    faults_heal(&faults);
+    if (old_binary != NULL) {
+        cluster_upgrade_run(&cluster, &clients, old_binary);
+    } else {
+        faults_run(&faults, (uint64_t)seconds * 1000);
+        faults_heal(&faults);
+        faults_print(&faults);
+    }
     atomic_store(&clients.stopping, true);
     history_init(&history);
     for (size_t i = 0; i < count; i++) {
@@ -263,7 +271,6 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
         history_append(&history, &client_threads[i].history);
         history_fini(&client_threads[i].history);
     }
-    faults_print(&faults);
     faults_fini(&faults);
     (void)printf("%zu clients: %" PRIu64 " writes completed, %" PRIu64 " requests rejected or "
                  "without a response\n",
@@ -292,11 +299,15 @@ static unsigned number_argument(const char *text, unsigned low, unsigned high)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"nodes", required_argument, NULL, 'n'},     {"seconds", required_argument, NULL, 's'},
-        {"seed", required_argument, NULL, 'r'},      {"storage", required_argument, NULL, 'e'},
-        {"raft-log", required_argument, NULL, 'l'},  {"mixed", no_argument, NULL, 'x'},
-        {"read-mode", required_argument, NULL, 'm'}, {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"nodes", required_argument, NULL, 'n'},
+                                            {"seconds", required_argument, NULL, 's'},
+                                            {"seed", required_argument, NULL, 'r'},
+                                            {"storage", required_argument, NULL, 'e'},
+                                            {"raft-log", required_argument, NULL, 'l'},
+                                            {"mixed", no_argument, NULL, 'x'},
+                                            {"read-mode", required_argument, NULL, 'm'},
+                                            {"upgrade-from", required_argument, NULL, 'u'},
+                                            {NULL, 0, NULL, 0}};
     unsigned nodes = 3;
     unsigned seconds = 20;
     bool mixed = false;
@@ -325,13 +336,16 @@ int main(int argc, char **argv)
         case 'x':
             mixed = true;
             break;
+        case 'u':
+            old_binary = optarg;
+            break;
         case 'm':
             read_mode = optarg;
             break;
         default:
             (void)fprintf(stderr, "usage: cluster-test [--nodes N] [--seconds N] [--seed N] "
                                   "[--read-mode safe|lease] [--storage KIND] "
-                                  "[--raft-log KIND] [--mixed]\n");
+                                  "[--raft-log KIND] [--mixed] [--upgrade-from PROGRAM]\n");
             return 2;
         }
     }

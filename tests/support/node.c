@@ -217,7 +217,8 @@ static void exec_node(const struct node *node, const struct node_launch *launch,
         }
         (void)snprintf(line->listen_pid, sizeof(line->listen_pid), "LISTEN_PID=%d", getpid());
     }
-    (void)execve(node_binary(), (char **)line->argv, (char **)line->environment);
+    (void)execve(node->binary != NULL ? node->binary : node_binary(), (char **)line->argv,
+                 (char **)line->environment);
     _exit(127);
 }
 

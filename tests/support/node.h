@@ -25,6 +25,7 @@ enum {
 };
 
 struct node {
+    const char *binary; /* The executable to start, or NULL for node_binary(). */
     uint16_t port;
     char url[64];         /* http://127.0.0.1:PORT */
     char dir[128];        /* Temporary directory that holds the node's files on disk. */

@@ -62,6 +62,7 @@ Test(start, help_and_version_do_not_start_a_node)
     cr_assert_not_null(strstr(out, "--data-dir"));
     cr_assert_eq(node_command(ARGUMENTS(node_binary(), "--version"), out, sizeof(out)), 0);
     cr_assert_eq(strncmp(out, "metastore ", 10), 0);
+    cr_assert_not_null(strstr(out, " (commit "));
     node_finish(&node);
 }
 

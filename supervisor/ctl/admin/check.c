@@ -130,7 +130,7 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     char text[128];
     int rc = datadir_inspect(path, &info, &fault);
 
-    if (rc == MS_EBUSY || rc == MS_EIO) {
+    if (rc == MS_EBUSY || rc == MS_EIO || rc == MS_EVERSION) {
         return ms_err_set(err, rc, fault.sys_errno, "%s", fault.text);
     }
     begin_rows(check, path);

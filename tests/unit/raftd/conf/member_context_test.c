@@ -76,7 +76,7 @@ Test(member_context, invalid_fields_are_rejected)
     static const struct {
         size_t at;
         uint8_t value;
-    } faults[] = {{0, 0}, {0, 2},  {1, 2},     {4, 1},     {7, 1},   {2, 255},
+    } faults[] = {{0, 0}, {1, 2},  {4, 1},     {7, 1},     {2, 255},
                   {3, 1}, {40, 0}, {45, '\n'}, {45, 0x80}, {50, ' '}};
 
     for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++) {

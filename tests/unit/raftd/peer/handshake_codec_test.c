@@ -91,10 +91,35 @@ Test(peer_handshake, preamble_mismatches_have_distinct_errors)
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, false), MS_EPERM);
     encrypted.bytes[6] |= 2;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
-    encrypted.bytes[4]++;
+    encrypted.bytes[4]--;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EUNAVAILABLE);
     encrypted.bytes[0]++;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
+}
+
+Test(peer_handshake, highest_common_protocol_version_is_chosen)
+{
+    struct peer_preamble theirs;
+    char text[PEER_HANDSHAKE_TEXT_MAX];
+
+    peer_handshake_codec_make_preamble(false, &theirs);
+    theirs.bytes[4] = PEER_HANDSHAKE_VERSION_MAX + 2;
+    cr_assert_eq(peer_handshake_codec_check_preamble(theirs.bytes, false), MS_OK);
+    cr_assert_eq(peer_handshake_codec_negotiate(theirs.bytes), PEER_HANDSHAKE_VERSION_MAX);
+    theirs.bytes[5] = PEER_HANDSHAKE_VERSION_MAX + 1;
+    cr_assert_eq(peer_handshake_codec_check_preamble(theirs.bytes, false), MS_EUNAVAILABLE);
+    peer_handshake_codec_describe_mismatch(theirs.bytes, text);
+    cr_assert_not_null(strstr(text, "the peer supports protocol versions"), "%s", text);
+}
+
+Test(peer_handshake, build_without_negotiation_is_rejected)
+{
+    const uint8_t theirs[PEER_HANDSHAKE_PREAMBLE_BYTES] = {'M', 'S', 'P', 'R', 2, 0};
+    char text[PEER_HANDSHAKE_TEXT_MAX];
+
+    cr_assert_eq(peer_handshake_codec_check_preamble(theirs, false), MS_EUNAVAILABLE);
+    peer_handshake_codec_describe_mismatch(theirs, text);
+    cr_assert_not_null(strstr(text, "without version negotiation"), "%s", text);
 }
 
 Test(peer_handshake, hello_round_trips)

@@ -605,3 +605,15 @@ Test(peers_untrusted, slow_connection_does_not_time_out)
     cr_assert_eq(one->disconnected[2], 0);
     wiretap_destroy(&tap, network);
 }
+
+Test(peers_untrusted, unknown_control_message_is_ignored)
+{
+    struct network *network = network_create(false, 2);
+    struct peers *sender = network_node(network, 2)->peers;
+
+    cr_assert_eq(peers_send_control(sender, 1, (enum peers_control)999, NULL, 0), MS_OK);
+    check_unharmed(network);
+    cr_assert_eq(network_node(network, 1)->control_count, 0);
+    cr_assert_eq(stats_of(network, 1).protocol_errors, 0);
+    network_destroy(network);
+}

@@ -321,11 +321,11 @@ Test(snapshot_reader, format_version_is_enforced)
     cr_assert_not_null(strstr(cause.text, "compressed chunk in a format version without"), "%s",
                        cause.text);
 
-    ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, SNAPSHOT_FORMAT + 1);
+    ms_le_put_u32(old + SNAPSHOT_CHUNK_HEADER_BYTES + 8, 78);
     snapshot_chunk_encode_header(old, 0, false, old + SNAPSHOT_CHUNK_HEADER_BYTES,
                                  old_bytes - SNAPSHOT_CHUNK_HEADER_BYTES);
-    cr_assert_eq(read_through(old, old_bytes, &cause), MS_ECORRUPT);
-    cr_assert_not_null(strstr(cause.text, "unsupported snapshot format version"), "%s", cause.text);
+    cr_assert_eq(read_through(old, old_bytes, &cause), MS_EVERSION);
+    cr_assert_not_null(strstr(cause.text, "requires cluster version 77"), "%s", cause.text);
     snapshot_compressor_destroy(compressor);
     free(old);
     free(data);

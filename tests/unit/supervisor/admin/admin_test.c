@@ -427,7 +427,8 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         run("status --json"),
         "{\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
         "\"last_index\":9,\"commit\":9,\"applied\":9,\"snapshot_index\":0,\"revision\":7,"
-        "\"storage\":\"memory\"},\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
+        "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0},"
+        "\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
         "\"state\":\"running\",\"restarts\":0,\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,"
         "\"state\":\"waiting\",\"restarts\":3,\"uptime_ms\":0}],\"members\":[{\"id\":1,"
         "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\"}]}\n\n");

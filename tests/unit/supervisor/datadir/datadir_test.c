@@ -12,6 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/identity_file.h"
+#include "common/version.h"
 #include "supervisor/datadir/datadir.h"
 
 static char base[256];
@@ -140,11 +142,10 @@ Test(datadir, malformed_identity_is_rejected)
         const char *text;
         const char *part;
     } cases[] = {
-        {"", "format 0"},
+        {"", "incomplete"},
         {"format = 1\n", "incomplete"},
         {"format = 1\nid = 3\nstorage = memory\n", "incomplete"},
         {"format = 1\nid = 3\nstorage = memory\nraft-log = wal\n", "incomplete"},
-        {"format = 2\nid = 3\nstorage = memory\nraft-log = wal\n", "format 2"},
         {"format = 1\nid = three\n", "line 2"},
         {"format = 1\nid = -3\n", "line 2"},
         {"format = 1\nid = 99999999999999999999999\n", "line 2"},
@@ -329,4 +330,39 @@ Test(datadir, inspect_reports_malformed_identity)
     write_identity("format = 1\nid = three\n");
     cr_assert_eq(datadir_inspect(config.node_dir, &info, &err), MS_ECORRUPT);
     cr_assert_not_null(strstr(err.text, "line 2"), "%s", err.text);
+}
+
+Test(datadir, later_version_is_rejected_before_anything_is_written)
+{
+    char lock_path[MS_CONFIG_PATH_BYTES + 8];
+
+    make();
+    write_identity("format = 77\nunknown = line\n");
+    (void)snprintf(lock_path, sizeof(lock_path), "%s/lock", config.node_dir);
+    cr_assert_eq(unlink(lock_path), 0);
+    expect_error(MS_EVERSION, "requires cluster version 77");
+    cr_assert_neq(access(lock_path, F_OK), 0);
+}
+
+Test(datadir, marking_as_used_keeps_the_required_version)
+{
+    char path[MS_CONFIG_PATH_BYTES + 16];
+    char line[32];
+    struct datadir opened;
+    struct ms_err err;
+    FILE *file;
+
+    make();
+    cr_assert_eq(datadir_open(&config, &opened, &err), MS_OK);
+    cr_assert_eq(ms_identity_file_require_version(config.node_dir, MS_CLUSTER_VERSION_2, &err),
+                 MS_OK);
+    cr_assert_eq(datadir_write_used(&opened, &config, &err), MS_OK);
+    datadir_close(&opened);
+    (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
+    file = fopen(path, "r");
+    cr_assert_not_null(file);
+    cr_assert_not_null(fgets(line, sizeof(line), file));
+    cr_assert_str_eq(line, "format = 2\n");
+    (void)fclose(file);
+    make();
 }

@@ -1,0 +1,70 @@
+#include "common/identity_file.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/version.h"
+
+#define LINE_START "format = "
+#define DIGIT_AT   (sizeof(LINE_START) - 1)
+
+bool ms_identity_file_lock(int dir_fd)
+{
+    int result;
+
+    do {
+        result = flock(dir_fd, LOCK_EX);
+    } while (result != 0 && errno == EINTR);
+    return result == 0;
+}
+
+/* Raises the digit in the first line. Returns MS_ECORRUPT, or MS_EIO with errno set. */
+static int raise_digit(int dir_fd, char digit)
+{
+    char line[DIGIT_AT + 2] = "";
+    int fd = ms_file_open(dir_fd, MS_IDENTITY_FILE_NAME, O_RDONLY | O_NOFOLLOW);
+    bool ok = fd >= 0 && ms_file_read_at(fd, line, sizeof(line), 0) >= 0;
+
+    ms_file_close(fd);
+    if (!ok) {
+        return errno == ENOENT ? MS_OK : MS_EIO;
+    }
+    if (memcmp(line, LINE_START, DIGIT_AT) != 0 || line[DIGIT_AT + 1] != '\n') {
+        return MS_ECORRUPT;
+    }
+    if (line[DIGIT_AT] >= digit) {
+        return MS_OK;
+    }
+    fd = ms_file_open(dir_fd, MS_IDENTITY_FILE_NAME, O_WRONLY | O_NOFOLLOW);
+    ok = fd >= 0 && ms_file_write_at(fd, &digit, 1, DIGIT_AT) && fsync(fd) == 0;
+    ms_file_close(fd);
+    return ok ? MS_OK : MS_EIO;
+}
+
+int ms_identity_file_require_version(const char *node_dir, uint32_t cluster_version,
+                                     struct ms_err *err)
+{
+    int dir_fd;
+    int rc;
+
+    assert(cluster_version <= 9); /* A longer number cannot be written in place. */
+    if (cluster_version <= MS_CLUSTER_VERSION_1) {
+        return MS_OK;
+    }
+    dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    rc = dir_fd >= 0 && ms_identity_file_lock(dir_fd)
+             ? raise_digit(dir_fd, (char)('0' + cluster_version))
+             : MS_EIO;
+    if (rc != MS_OK) {
+        (void)ms_err_set(err, rc, rc == MS_EIO ? errno : 0,
+                         "cannot record cluster version %u in the first line of %s/%s",
+                         cluster_version, node_dir, MS_IDENTITY_FILE_NAME);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
