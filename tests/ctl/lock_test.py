@@ -1,7 +1,11 @@
 """Tests of locks and elections, including interoperability with etcdctl."""
+import os
+import pty
 import signal
+import subprocess
+import sys
 
-from fixture import CONDITION, CTL, LOST, NOT_FOUND, NodeCase, needs_etcd
+from fixture import CONDITION, CTL, LOST, NOT_FOUND, NodeCase, Process, needs_etcd
 
 
 class Locks(NodeCase):
@@ -47,6 +51,39 @@ class Locks(NodeCase):
         holder.line()
         self.freeze(self.node)
         self.assertEqual((holder.status(), holder.line()), (LOST, ""))
+
+    def check_held_until_the_last_process_exits(self, number, stdin):
+        """The wrapper dies of the signal, while its child reports the signal and keeps running."""
+        worker = (f"import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [{number}, 15]); print('in'); "
+                  f"print(int(signal.sigwait([{number}]))); signal.sigwait([15])")
+        holder = self.enterContext(Process(
+            (CTL, "lock", "name", "--", "sh", "-c", 'ulimit -c 0; "$0" -uc "$1"; true', sys.executable, worker),
+            bufsize=0, stdin=stdin, stdout=subprocess.PIPE, env=self.env, cwd=self.dir))
+        self.addCleanup(holder.kill)
+        holder.line()
+        holder.send_signal(number)
+        self.assertEqual(holder.line(), str(number))
+        self.ctl("lock", "name", "--wait=0", status=CONDITION)
+        self.assertEqual(holder.stop(), 128 + number)
+        self.assertEqual(self.ctl("list"), "")
+
+    def test_lock_is_held_until_the_process_group_is_gone(self):
+        for number in signal.SIGTERM, signal.SIGUSR1, signal.SIGALRM, signal.SIGRTMIN + 1:
+            self.check_held_until_the_last_process_exits(int(number), subprocess.DEVNULL)
+
+    def test_lock_is_held_until_the_descendants_are_gone_on_a_terminal(self):
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, ours)
+        self.addCleanup(os.close, theirs)
+        self.check_held_until_the_last_process_exits(int(signal.SIGUSR2), theirs)
+
+    def test_the_children_of_the_command_die_with_the_holder(self):
+        holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "cat; true")
+        holder.stdin.write(b"in\n")
+        holder.line()
+        self.ctl("lock", "name", "--wait=0", status=CONDITION)
+        holder.kill()
+        self.assertEqual(holder.line(), "")
 
     def test_the_command_dies_with_the_holder(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "echo in; exec cat")

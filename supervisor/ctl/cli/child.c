@@ -1,6 +1,5 @@
 #include "supervisor/ctl/cli/child.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -78,26 +77,15 @@ int child_start(struct child *child, const struct child_options *options, struct
     if (options->new_process_group) {
         (void)setpgid(pid, pid); /* Fails only if the child has already set its own group. */
     }
-    *child = (struct child){.pid = pid, .kill_target = options->new_process_group ? -pid : pid};
+    *child = (struct child){.pid = pid};
     return MS_OK;
 }
 
-void child_signal(const struct child *child, int number)
+void child_set_reaped(struct child *child, int wait_status)
 {
-    assert(child->pid > 0);
-    if (kill(child->kill_target, number) != 0 && errno != ESRCH) {
-        (void)fprintf(stderr, "warning: cannot signal process %d: %s\n", child->pid,
-                      strerror(errno));
-    }
-}
-
-bool child_has_exited(const struct child *child)
-{
-    siginfo_t info = {0};
-
-    /* If waitid() fails, return true so that child_reap() reports the error. */
-    return waitid(P_PID, (id_t)child->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
-           info.si_pid != 0;
+    child->pid = 0;
+    child->status =
+        WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : EXIT_OF_SIGNAL(WTERMSIG(wait_status));
 }
 
 int child_reap(struct child *child, struct ms_err *err)
@@ -109,6 +97,6 @@ int child_reap(struct child *child, struct ms_err *err)
     if (TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot wait for process %d", pid);
     }
-    child->status = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_OF_SIGNAL(WTERMSIG(status));
+    child_set_reaped(child, status);
     return MS_OK;
 }

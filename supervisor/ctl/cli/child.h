@@ -29,9 +29,8 @@ struct child_options {
 
 /* A child process. A zeroed struct means that no child was started. */
 struct child {
-    pid_t pid;         /* 0 after the child has been reaped. */
-    pid_t kill_target; /* Argument for kill(): the pid, or the negated process group id. */
-    int status;        /* Exit status in shell convention. Set by child_reap(). */
+    pid_t pid;  /* 0 after the child has been reaped. */
+    int status; /* Exit status in shell convention. Set when the child is reaped. */
 };
 
 /*
@@ -40,17 +39,8 @@ struct child {
  */
 int child_start(struct child *child, const struct child_options *options, struct ms_err *err);
 
-/*
- * Sends a signal to the child, or to the whole process group if the child has its own group. The
- * child must not have been reaped.
- */
-void child_signal(const struct child *child, int number);
-
-/*
- * Returns true if the child has exited. Does not reap the child, so that its process group can
- * still be signaled.
- */
-bool child_has_exited(const struct child *child);
+/* Records that the child has been reaped with this status from waitpid(). */
+void child_set_reaped(struct child *child, int wait_status);
 
 /* Waits for the child to exit and sets child->status. */
 int child_reap(struct child *child, struct ms_err *err);

@@ -6,35 +6,38 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-/*
- * Blocks the signals and routes them to fd, or to a new signalfd if fd is -1. Returns the result of
- * signalfd().
- */
-static int redirect(int fd, bool with_child)
+/* Blocks the signals in `set` and routes them to fd, or to a new signalfd if fd is -1. */
+static int redirect(int fd, const sigset_t *set)
 {
-    struct sigaction hangup;
+    (void)sigprocmask(SIG_BLOCK, set, NULL); /* Can fail only if the first argument is invalid. */
+    return signalfd(fd, set, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+/* A blocked signal is queued even if it is ignored, so blocking SIGHUP would defeat nohup. */
+static void add_unless_ignored(sigset_t *set, int number)
+{
+    struct sigaction action;
+
+    if (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_IGN) {
+        (void)sigaddset(set, number);
+    }
+}
+
+static sigset_t stop_signals(void)
+{
     sigset_t set;
 
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    /*
-     * Leave SIGHUP alone if it is ignored. A blocked signal is queued even if it is ignored, so
-     * blocking SIGHUP would defeat nohup.
-     */
-    if (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN) {
-        (void)sigaddset(&set, SIGHUP);
-    }
-    if (with_child) {
-        (void)sigaddset(&set, SIGCHLD);
-    }
-    (void)sigprocmask(SIG_BLOCK, &set, NULL); /* Can fail only if the first argument is invalid. */
-    return signalfd(fd, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+    add_unless_ignored(&set, SIGHUP);
+    return set;
 }
 
 int ctl_signals_open(int *out_fd, struct ms_err *err)
 {
-    const int fd = redirect(-1, false);
+    const sigset_t set = stop_signals();
+    const int fd = redirect(-1, &set);
 
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
@@ -49,9 +52,23 @@ int ctl_signals_open(int *out_fd, struct ms_err *err)
     return MS_OK;
 }
 
-int ctl_signals_add_child(int fd, struct ms_err *err)
+int ctl_signals_extend(int fd, bool with_child, struct ms_err *err)
 {
-    return redirect(fd, true) >= 0 ? MS_OK
+    static const int terminating[] = {SIGQUIT,   SIGABRT, SIGUSR1,   SIGUSR2, SIGALRM,
+                                      SIGSTKFLT, SIGXCPU, SIGVTALRM, SIGPROF, SIGIO,
+                                      SIGPWR,    SIGSYS,  SIGTRAP};
+    sigset_t set = stop_signals();
+
+    for (size_t i = 0; i < sizeof(terminating) / sizeof(terminating[0]); i++) {
+        add_unless_ignored(&set, terminating[i]);
+    }
+    for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
+        add_unless_ignored(&set, number);
+    }
+    if (with_child) {
+        (void)sigaddset(&set, SIGCHLD);
+    }
+    return redirect(fd, &set) >= 0 ? MS_OK
                                    : ms_err_set(err, MS_EIO, errno, "cannot update the signalfd");
 }
 

@@ -15,8 +15,11 @@
  */
 int ctl_signals_open(int *out_fd, struct ms_err *err);
 
-/* Adds SIGCHLD to the signals delivered through fd. */
-int ctl_signals_add_child(int fd, struct ms_err *err);
+/*
+ * Also delivers through fd every other signal that would terminate the process, except SIGKILL and
+ * the signals that report a hardware fault. with_child adds SIGCHLD.
+ */
+int ctl_signals_extend(int fd, bool with_child, struct ms_err *err);
 
 /* Returns true if a signal is pending on fd, without consuming it. */
 bool ctl_signals_pending(int fd);

@@ -4,7 +4,7 @@
  *
  * A program that runs under a lock is stopped before another client can acquire the lock. The
  * program gets SIGTERM when the lease cannot be renewed, and SIGKILL when the lease may have
- * expired.
+ * expired. The lock is held until all processes of the program are gone (supervisor/ctl/cli/job.h).
  */
 #include <signal.h>
 #include <stdio.h>
@@ -13,14 +13,18 @@
 
 #include "common/clock.h"
 #include "common/file.h"
-#include "supervisor/ctl/cli/child.h"
 #include "supervisor/ctl/cli/exits.h"
+#include "supervisor/ctl/cli/job.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/mutex.h"
 #include "supervisor/ctl/keys/commands.h"
 
 #define DEFAULT_TTL_S 10
+
+/* Interval between checks for the remaining processes of a job, which may exit without a SIGCHLD.
+ */
+#define JOB_POLL_MS 100
 
 /* ---- acquiring and holding ------------------------------------------------------------------- */
 
@@ -43,16 +47,20 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
                            : rc;
 }
 
-/* Holds the lock until a signal arrives. On MS_OK, *number is the signal number. */
-static int hold_until_signal(struct client_mutex *mutex, int *number, struct ms_err *err)
+/*
+ * Holds the lock until a signal arrives or `until` passes. On MS_OK, *number is the signal number,
+ * or 0 if no signal arrived.
+ */
+static int hold_until(struct client_mutex *mutex, struct ms_instant until, int *number,
+                      struct ms_err *err)
 {
     int rc;
 
     do {
-        rc = client_mutex_poll(mutex, CLIENT_NEVER, err);
+        rc = client_mutex_poll(mutex, until, err);
     } while (rc == MS_OK);
     *number = ctl_signals_read(mutex->client->interrupt_fd);
-    return rc == MS_EINTR ? MS_OK : rc;
+    return rc == MS_EINTR || rc == MS_EAGAIN ? MS_OK : rc;
 }
 
 static int hold_without_program(struct command_context *ctx, struct client_mutex *mutex,
@@ -69,18 +77,30 @@ static int hold_without_program(struct command_context *ctx, struct client_mutex
         (void)puts(mutex->key);
     }
     rc = output_flush(&ctx->output, err);
-    return rc == MS_OK ? hold_until_signal(mutex, &number, err) : rc;
+    return rc == MS_OK ? hold_until(mutex, CLIENT_NEVER, &number, err) : rc;
 }
 
-static void stop_program(const struct client_mutex *mutex, const struct child *child)
+static struct ms_instant next_job_poll(void)
 {
-    child_signal(child, SIGTERM);
-    while (!child_has_exited(child) &&
-           client_pause(mutex->client, mutex->lease.expires_at, NULL) == MS_EINTR) {
-        (void)ctl_signals_read(mutex->client->interrupt_fd);
+    return ms_clock_add_ms(ms_clock_now(), JOB_POLL_MS);
+}
+
+/* Waits until the job is gone or `until` passes, and discards the signals that arrive. */
+static void await_job(const struct client *client, struct job *job, struct ms_instant until)
+{
+    while (!job_is_gone(job) && !client_has_passed(until)) {
+        if (client_pause(client, client_earlier(until, next_job_poll()), NULL) == MS_EINTR) {
+            (void)ctl_signals_read(client->interrupt_fd);
+        }
     }
-    /* This also kills any remaining processes in the child's group. */
-    child_signal(child, SIGKILL);
+}
+
+static void stop_job(const struct client_mutex *mutex, struct job *job)
+{
+    job_signal(job, SIGTERM);
+    await_job(mutex->client, job, mutex->lease.expires_at);
+    job_signal(job, SIGKILL);
+    await_job(mutex->client, job, CLIENT_NEVER);
 }
 
 static int hold_for_program(struct command_context *ctx, struct client_mutex *mutex,
@@ -94,33 +114,32 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         /* Only the foreground process group may read from the terminal. */
         .new_process_group = isatty(STDIN_FILENO) != 1,
     };
-    struct child child;
-    int reaped;
-    int rc = ctl_signals_add_child(ctx->client.interrupt_fd, err);
+    struct job job;
+    int rc = ctl_signals_extend(ctx->client.interrupt_fd, true, err);
 
     if (rc == MS_OK) {
-        rc = child_start(&child, &options, err);
+        rc = job_start(&job, &options, err);
     }
     if (rc != MS_OK) {
         return rc;
     }
-    while (rc == MS_OK && !child_has_exited(&child)) {
+    while (rc == MS_OK && !job_is_gone(&job)) {
         int number;
 
-        rc = hold_until_signal(mutex, &number, err);
+        rc = hold_until(mutex, job.child.pid != 0 ? CLIENT_NEVER : next_job_poll(), &number, err);
         if (rc != MS_OK) {
-            stop_program(mutex, &child);
-        } else if (number != SIGCHLD) {
-            child_signal(&child, number);
+            stop_job(mutex, &job);
+        } else if (number != 0 && number != SIGCHLD) {
+            job_signal(&job, number);
         }
     }
+    job_fini(&job);
     /* If metastorectl was suspended, the program may have kept running after the lease expired. */
     if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
         rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
     }
-    reaped = child_reap(&child, rc == MS_OK ? err : NULL);
-    ctx->exit_status = child.status;
-    return rc == MS_OK ? reaped : rc;
+    ctx->exit_status = job.child.status;
+    return rc;
 }
 
 static int contend(struct command_context *ctx, const char *prefix, struct ms_err *err)
@@ -136,6 +155,9 @@ static int contend(struct command_context *ctx, const char *prefix, struct ms_er
     struct ms_err why;
     int rc = ctl_signals_open(&client->interrupt_fd, err);
 
+    if (rc == MS_OK) {
+        rc = ctl_signals_extend(client->interrupt_fd, false, err);
+    }
     if (rc == MS_OK) {
         rc = acquire(ctx, &mutex, err);
     }
