@@ -7,6 +7,18 @@ void raft_requests_reset(struct raft_requests *requests)
     snapshot_incoming_reset(requests->in);
 }
 
+static int measure_lease(const struct raft_requests *requests, const struct ms_lease_time *query,
+                         struct ms_link *link)
+{
+    struct ms_lease_time time = *query;
+
+    if (requests->measure_lease != NULL && requests->measure_lease(requests->measure_ctx, &time)) {
+        /* If the response does not fit in the ring, the query is repeated. */
+        (void)ms_link_send(link, MS_IPC_LEASE_MEASURED, &time);
+    }
+    return MS_OK;
+}
+
 int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_message *message,
                          struct ms_link *link, struct ms_err *err)
 {
@@ -17,6 +29,8 @@ int raft_requests_handle(struct raft_requests *requests, const struct ms_ipc_mes
         return log_reads_entries(&requests->reads, body, link, err);
     case MS_IPC_LOG_TERMS_READ:
         return log_reads_terms(&requests->reads, body, link, err);
+    case MS_IPC_LEASE_MEASURE:
+        return measure_lease(requests, body, link);
     case MS_IPC_SNAP_OPEN:
         return snapshot_outgoing_open(requests->out, body, link);
     case MS_IPC_SNAP_READ:

@@ -87,6 +87,8 @@ void call_expire_due(struct store *store, struct ms_instant now)
     while ((first = ms_heap_first(&store->deadlines)) != NULL && first->key <= now.ns) {
         struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
 
-        call_fail(call, call->kind->timeout_status);
+        if (call->kind->extend == NULL || !call->kind->extend(call, now)) {
+            call_fail(call, call->kind->timeout_status);
+        }
     }
 }

@@ -116,6 +116,15 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit)
     return move_sent(table, limit, &table->unsent);
 }
 
+void inflight_resend(struct inflight *table, struct inflight_op *op)
+{
+    if (op->sent) {
+        op->sent = false;
+        ms_queue_remove(&op->send_node);
+        ms_queue_append(&table->unsent, &op->send_node);
+    }
+}
+
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 {
     const struct inflight_op *oldest = MS_QUEUE_FIRST(&table->sent, struct inflight_op, send_node);

@@ -74,6 +74,9 @@ struct inflight_op *inflight_next_unsent(const struct inflight *table);
 /* Marks op as sent. op must be the operation that inflight_next_unsent() returned. */
 void inflight_mark_sent(struct inflight *table, struct inflight_op *op, struct ms_instant now);
 
+/* Queues op for resending, unless it is already waiting to be sent. */
+void inflight_resend(struct inflight *table, struct inflight_op *op);
+
 /*
  * Queues all sent operations for resending, ahead of the unsent ones. Returns how many were
  * requeued.

@@ -91,6 +91,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     union {
         struct ms_propose_rejected rejected;
         struct ms_read_ready ready;
+        struct ms_lease_time lease_time;
         struct ms_store_opened opened;
         struct ms_apply_result result;
         struct ms_wait_done done;
@@ -113,6 +114,9 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return true;
     case MS_IPC_MEMBER_RESPONSE:
         members_on_response(store, &body.member, message->payload, message->payload_bytes);
+        return true;
+    case MS_IPC_LEASE_TIME:
+        lease_times_on_response(store, &body.lease_time);
         return true;
     case MS_IPC_READ_READY:
         barrier_on_ready(&store->barrier, body.ready.request, body.ready.index, body.ready.reason);

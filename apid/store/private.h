@@ -8,6 +8,7 @@
  *   view.c         reads the memory engine directly
  *   remote.c       reads through storaged
  *   members.c      membership changes
+ *   lease_times.c  asks the leader for the remaining time of a lease
  *   backups.c      streams snapshots to clients
  *   read_result.c  delivers read results to callers
  *   worker_link.c  closes a link to raftd or storaged
@@ -59,7 +60,8 @@ struct store {
     struct view view;
     size_t iteration_bytes; /* bytes read from the memory engine in this event loop iteration */
 
-    struct inflight remote; /* reads sent to storaged */
+    struct inflight remote;      /* reads sent to storaged */
+    struct inflight lease_times; /* queries sent to the leader */
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
@@ -88,6 +90,8 @@ static inline void store_record_revision(struct store *store, uint64_t revision)
 struct store_call_kind {
     enum store_status timeout_status;        /* status returned when the deadline passes */
     void (*detach)(struct store_call *call); /* removes the call from its queues and tables */
+    /* Optional. Called at the deadline, and returns true if it has set a later deadline. */
+    bool (*extend)(struct store_call *call, struct ms_instant now);
 };
 
 /*
@@ -249,6 +253,14 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
  * is open again.
  */
 void remote_on_store_lost(struct store *store);
+
+/* ---- lease_times.c --------------------------------------------------------------------------- */
+
+/* Sends new queries to raftd, and repeats pending ones, until the ring is full. */
+void lease_times_send(struct store *store, struct ms_instant now);
+
+/* Handles LEASE_TIME. A response to an unknown query is ignored. */
+void lease_times_on_response(struct store *store, const struct ms_lease_time *time);
 
 /* ---- members.c ------------------------------------------------------------------------------- */
 

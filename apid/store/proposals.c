@@ -17,8 +17,23 @@ static void detach(struct store_call *call)
     inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
 }
 
-static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT,
-                                                      .detach = detach};
+static bool extend(struct store_call *call, struct ms_instant now)
+{
+    struct store_proposal *proposal = (struct store_proposal *)call;
+    struct store *store = call->store;
+
+    if (proposal->on_overdue == NULL) {
+        return false;
+    }
+    call->deadline = ms_clock_add_ms(now, store->options.index_timeout_ms);
+    ms_heap_set_key(&store->deadlines, &call->timer, call->deadline.ns);
+    inflight_resend(&store->proposals, &proposal->inflight);
+    proposal->on_overdue(call->ctx);
+    return true;
+}
+
+static const struct store_call_kind proposals_kind = {
+    .timeout_status = STORE_TIMEOUT, .detach = detach, .extend = extend};
 
 /* ---- admission ------------------------------------------------------------------------------- */
 

@@ -20,6 +20,7 @@ void store_pump(struct store *store, struct ms_instant now)
     remote_send(store);
     backups_send(store);
     reads_pump(store);
+    lease_times_send(store, now);
     ms_link_flush(&store->raftd.link);
     ms_link_flush(&store->storaged.link);
     ms_metrics_set(metrics, MS_METRIC_API_INFLIGHT, store->deadlines.count);
@@ -81,6 +82,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     reads_init(store);
     if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||
+        inflight_init(&store->lease_times, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->remote, STORE_CALLS_MAX) != MS_OK) {
         store_destroy(store);
         return ms_err_set(err, MS_ENOMEM, 0,
@@ -100,6 +102,7 @@ void store_destroy(struct store *store)
     reads_fini(store);
     ms_result_writer_fini(&store->payload_copy);
     inflight_fini(&store->remote);
+    inflight_fini(&store->lease_times);
     inflight_fini(&store->proposals);
     ms_heap_fini(&store->deadlines);
     free(store);

@@ -86,7 +86,8 @@ struct store_result {
     const struct ms_lease_info *leases;
     /* result of a history read; set even if the revision was compacted */
     const struct ms_events_page *events;
-    uint64_t left_bytes; /* for a backup, the bytes remaining after this chunk */
+    uint64_t remaining_ms; /* for store_read_lease_time(); 0 if the lease has expired */
+    uint64_t left_bytes;   /* for a backup, the bytes remaining after this chunk */
 };
 
 typedef void store_done(void *ctx, const struct store_result *result);
@@ -117,6 +118,12 @@ struct store_proposal {
     const struct ms_op *op;    /* for MS_COMMAND_OP; must have passed ms_op_check() */
     /* extra memory that the caller holds for op; counts toward calls_bytes_max */
     size_t held_bytes;
+    /*
+     * Optional, for a caller that must learn the outcome. At the deadline, the store calls this
+     * function with call.ctx instead of failing the call. It resends the command with the same id
+     * and a new deadline. The function must not cancel the call.
+     */
+    void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
     struct inflight_op inflight;
 };
@@ -177,6 +184,18 @@ bool store_read_now(struct store *store, const struct store_read_request *req);
  * least as high as any revision that this process has returned to a client.
  */
 uint64_t store_known_revision(struct store *store);
+
+/* A query for the remaining time of a lease, which only the leader knows exactly. */
+struct store_lease_time {
+    struct store_call call;
+    uint64_t lease;
+    raft_index renewal_index; /* from a preceding lease read */
+    /* The remaining field is private to the store. */
+    struct inflight_op inflight;
+};
+
+/* Asks the leader for the remaining time of a lease, which is returned in result.remaining_ms. */
+void store_read_lease_time(struct store *store, struct store_lease_time *query);
 
 /* ---- members ----------------------------------------------------------------------------------*/
 

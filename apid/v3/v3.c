@@ -11,6 +11,7 @@
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/rpc/streams.h"
 #include "apid/v3/services/services.h"
+#include "apid/v3/services/ticket.h"
 
 static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_RANGE] = v3_kv_range,
@@ -58,12 +59,24 @@ void v3_init(struct v3 *v3)
     ms_queue_init(&v3->streams);
     ms_queue_init(&v3->decompress_waiters);
     ms_queue_init(&v3->yielded);
+    ms_queue_init(&v3->abandoned_tickets);
+}
+
+void v3_fini(struct v3 *v3)
+{
+    tickets_fini(v3);
+}
+
+bool v3_is_withdrawing(const struct v3 *v3)
+{
+    return v3->abandoned_count > 0 && store_outage(v3->store) == MS_OUTAGE_NONE;
 }
 
 void v3_pump(struct v3 *v3, struct ms_instant now)
 {
     requests_resume(v3);
     streams_poll(v3, now);
+    tickets_pump(v3, now);
 }
 
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)

@@ -18,6 +18,15 @@
  */
 void v3_init(struct v3 *v3);
 
+/* Frees the state that has outlived its calls. Call it before store_destroy(). */
+void v3_fini(struct v3 *v3);
+
+/*
+ * Returns true while the keys of abandoned Lock and Campaign calls remain to be deleted, unless an
+ * outage prevents that. A drain waits for the deletions.
+ */
+bool v3_is_withdrawing(const struct v3 *v3);
+
 /* Returns true if the request uses gRPC or has a JSON gateway path. */
 bool v3_matches_request(const struct request_input *input);
 

@@ -48,6 +48,8 @@ enum ms_link_kind {
     X(0x0105, MEMBER_REQUEST,    API_RAFT,   APID,     RAFTD,    struct ms_member_request,    BYTES)     \
     X(0x0106, MEMBER_RESPONSE,   API_RAFT,   RAFTD,    APID,     struct ms_member_response,   BYTES)     \
     X(0x0107, PROPOSALS_LOST,    API_RAFT,   RAFTD,    APID,     struct ms_proposals_lost,    NONE)      \
+    X(0x0110, LEASE_ASK,         API_RAFT,   APID,     RAFTD,    struct ms_lease_time,        NONE)      \
+    X(0x0111, LEASE_TIME,        API_RAFT,   RAFTD,    APID,     struct ms_lease_time,        NONE)      \
     X(0x0201, LOG_STATE,         RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_state,         BYTES)     \
     X(0x0202, LOG_APPEND,        RAFT_LOG,   RAFTD,    STORAGED, struct ms_log_append,        LONG)      \
     X(0x0203, LOG_DURABLE,       RAFT_LOG,   STORAGED, RAFTD,    struct ms_log_durable,       NONE)      \
@@ -75,6 +77,8 @@ enum ms_link_kind {
     X(0x0313, LOG_TERMS_READ,    RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_terms_read,    NONE)      \
     X(0x0314, LOG_TERMS,         RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_terms,         BYTES)     \
     X(0x0315, SNAP_REVERIFY,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_reverify,     NONE)      \
+    X(0x031e, LEASE_MEASURE,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_lease_time,        NONE)      \
+    X(0x031f, LEASE_MEASURED,    RAFT_APPLY, STORAGED, RAFTD,    struct ms_lease_time,        NONE)      \
     X(0x0401, STORE_OPENED,      API_STORE,  STORAGED, APID,     struct ms_store_opened,      BYTES)     \
     X(0x0402, APPLY_RESULT,      API_STORE,  STORAGED, APID,     struct ms_apply_result,      LONG)      \
     X(0x0403, WAIT_APPLIED,      API_STORE,  APID,     STORAGED, struct ms_wait_applied,      NONE)      \

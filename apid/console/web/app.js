@@ -70,6 +70,9 @@ function banner({node, downSinceMs}) {
     if (node.metrics.sum('raft_quorum_stalled')) {
         return notice('bad', 'Writes are stalled: a quorum is not persisting them.', links);
     }
+    if (node.metrics.sum('outage')) {
+        return notice('bad', 'This node cannot serve current data.', links);
+    }
     return node.alarms.length > 0 && notice('bad', 'Writes are being rejected:', node.alarms);
 }
 

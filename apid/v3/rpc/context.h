@@ -17,6 +17,9 @@
 
 struct rpc_frame;
 
+/* Number of recently granted locks that are remembered; see apid/v3/services/ticket.h. */
+#define V3_GRANTED_SLOTS 1024
+
 struct v3 {
     struct store *store;
     struct watch_hub *watches;
@@ -41,7 +44,12 @@ struct v3 {
     /* Calls that wait for a later event loop iteration to decompress a request. */
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;
-    size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
+    size_t decompressed_bytes;         /* Total decompressed size of the requests in progress. */
+    struct ms_queue abandoned_tickets; /* Tickets of ended Lock and Campaign calls. */
+    size_t abandoned_count;
+    struct ms_instant withdraw_at; /* Time of the next attempt to withdraw those tickets. */
+    /* Mod revisions of the keys with which locks were granted, indexed by a hash of the key. */
+    uint64_t granted[V3_GRANTED_SLOTS];
 };
 
 #endif

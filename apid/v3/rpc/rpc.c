@@ -255,6 +255,15 @@ void rpc_read_leases(struct rpc *rpc, rpc_next *next)
     read(rpc, &(struct store_read_request){.leases = &rpc->lease_read}, next);
 }
 
+void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_next *next)
+{
+    rpc->lease_time = (struct store_lease_time){
+        .call = begin_store_call(rpc, &rpc->lease_time.call, on_store, next),
+        .lease = info->lease,
+        .renewal_index = info->renewal_index};
+    store_read_lease_time(rpc->v3->store, &rpc->lease_time);
+}
+
 void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node_id id,
                        struct v3_span peer_url, rpc_next *next)
 {

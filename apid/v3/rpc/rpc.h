@@ -81,6 +81,7 @@ struct rpc {
     union {
         struct store_proposal proposal;
         struct store_read_request read_request;
+        struct store_lease_time lease_time;
         struct store_member_change change;
         struct store_backup backup;
     };
@@ -108,6 +109,9 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
 /* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
+
+/* Asks the leader for the remaining time of the lease that a lease query has returned. */
+void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_next *next);
 
 /*
  * Requests a membership change. peer_url is borrowed until `next` is called. `next` receives an

@@ -1,6 +1,6 @@
 /*
  * The Lease service, except keep-alive. Grants and revocations go through the Raft log. The
- * remaining TTL is measured with this member's clock.
+ * remaining TTL comes from the leader, so every member reports the same value.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -88,38 +88,59 @@ static bool collect_keys(struct rpc *rpc, const struct store_result *result, str
     return true;
 }
 
-static void on_time_to_live(struct rpc *rpc, const struct store_result *result)
+/* State of a TimeToLive call. */
+struct time_to_live {
+    struct v3_list keys;
+    struct ms_lease_info info; /* The last result of the lease query. */
+};
+
+static void respond_with_time(struct rpc *rpc, uint64_t remaining_ms)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
-    const struct ms_lease_info *info = result->leases;
+    const struct time_to_live *state = rpc->state;
     struct v3_lease_time_to_live_response response = {
-        .header = rpc_header(rpc, info->revision), .id = request->id, .ttl = -1};
-    struct v3_list *keys = rpc->state;
+        .header = rpc_header(rpc, state->info.revision), .id = request->id, .ttl = -1};
 
-    if (info->status == MS_OK && info->remaining_ms > 0) {
-        if (request->keys && !collect_keys(rpc, result, keys)) {
-            rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
-            return;
-        }
-        if (request->keys && info->more != 0) {
-            rpc->lease_read.from_revision = info->next_revision;
-            rpc->lease_read.from_sub = info->next_sub;
-            rpc_read_leases(rpc, on_time_to_live);
-            return;
-        }
-        response.ttl = (int64_t)(info->remaining_ms / 1000);
-        response.granted_ttl = (int64_t)info->ttl_s;
-        response.keys.items = keys->items;
-        response.keys.count = keys->count;
+    /* A lease whose time is up can be renewed until it is revoked, so it is not reported as gone.
+     */
+    if (state->info.status == MS_OK) {
+        response.ttl = (int64_t)(remaining_ms / 1000);
+        response.granted_ttl = (int64_t)state->info.ttl_s;
+        response.keys.items = state->keys.items;
+        response.keys.count = state->keys.count;
     }
     rpc_respond(rpc, &response);
+}
+
+static void on_leader_time(struct rpc *rpc, const struct store_result *result)
+{
+    respond_with_time(rpc, result->remaining_ms);
+}
+
+static void on_time_to_live(struct rpc *rpc, const struct store_result *result)
+{
+    const struct ms_lease_info *info = result->leases;
+    struct time_to_live *state = rpc->state;
+
+    state->info = *info;
+    if (!collect_keys(rpc, result, &state->keys)) {
+        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
+    } else if (info->more != 0) {
+        rpc->lease_read.from_revision = info->next_revision;
+        rpc->lease_read.from_sub = info->next_sub;
+        rpc_read_leases(rpc, on_time_to_live);
+    } else if (info->status == MS_OK && info->is_leader == 0) {
+        rpc_read_lease_time(rpc, info, on_leader_time);
+    } else {
+        respond_with_time(rpc, info->remaining_ms);
+    }
 }
 
 void v3_lease_time_to_live(struct rpc *rpc)
 {
     const struct v3_lease_time_to_live_request *request = rpc->request;
 
-    if (rpc_alloc_state(rpc, sizeof(struct v3_list)) == NULL) {
+    if (rpc_alloc_state(rpc, sizeof(struct time_to_live)) == NULL) {
         return;
     }
     rpc->lease_read =

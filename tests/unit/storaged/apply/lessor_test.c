@@ -24,12 +24,22 @@ static struct lease lease_of(uint64_t id, uint64_t ttl_s, raft_index renewal_ind
     return (struct lease){.node = {.id = id}, .ttl_s = ttl_s, .renewal_index = renewal_index};
 }
 
+/* Makes the lessor's node the leader of a new term. */
+static void take_over(struct lessor *lessor, uint64_t extend_ms, uint64_t paused_ms,
+                      uint64_t now_ms)
+{
+    const struct lessor_leader_change change = {.extend_ms = extend_ms, .paused_ms = paused_ms};
+
+    lessor_change_leader(lessor, &change, at_ms(now_ms));
+    lessor_promote(lessor, at_ms(now_ms));
+}
+
 static struct lessor *create_primary(uint64_t now_ms)
 {
     struct lessor *lessor = NULL;
 
     cr_assert_eq(lessor_create(&lessor), MS_OK);
-    lessor_promote(lessor, 0, at_ms(now_ms));
+    take_over(lessor, 0, 0, now_ms);
     return lessor;
 }
 
@@ -106,9 +116,9 @@ Test(lessor, only_the_primary_reports_due_leases)
     /*
      * Promoting the lessor on a new leader restores the lease's full TTL, plus the given extension.
      */
-    lessor_promote(lessor, 1500, at_ms(20000));
+    take_over(lessor, 1500, 0, 20000);
     cr_assert(lessor_is_primary(lessor));
-    expect_nothing(lessor, 31499);
+    expect_remaining(lessor, 31499, 1, 1);
     expect_expired(lessor, 31500, 1, 5);
     lessor_demote(lessor);
     expect_nothing(lessor, 99000);
@@ -134,10 +144,10 @@ Test(lessor, long_leases_are_checkpointed)
     lease.remaining_s = 700;
     update(lessor, lease, interval_ms + 5000);
     expect_remaining(lessor, interval_ms + 5000, 1, 695000);
-    /* A new leader resumes from the checkpoint. */
+    /* A new leader keeps the timer running. */
     lessor_demote(lessor);
-    lessor_promote(lessor, 0, at_ms(400000));
-    expect_remaining(lessor, 400000, 1, 700000);
+    take_over(lessor, 0, 0, 400000);
+    expect_remaining(lessor, 400000, 1, 600000);
     /* A renewal clears the checkpoint. */
     update(lessor, lease_of(1, 1000, 9), 500000);
     expect_remaining(lessor, 500000, 1, 1000000);
@@ -167,9 +177,51 @@ Test(lessor, a_checkpoint_never_exceeds_the_ttl)
     struct lessor_due due[MAX];
 
     update(lessor, lease_of(1, 400, 5), 0);
-    lessor_promote(lessor, 1000000, at_ms(0));
+    take_over(lessor, 1000000, 0, 0);
     cr_assert_eq(lessor_take_due(lessor, at_ms(LESSOR_CHECKPOINT_S * 1000), due, MAX), 1);
-    cr_assert_eq(due[0].remaining_s, 400);
+    cr_assert_eq(due[0].remaining_s, 400 - LESSOR_CHECKPOINT_S);
+    lessor_destroy(lessor);
+}
+
+Test(lessor, leader_changes_restart_a_timer_once_per_renewal)
+{
+    struct lessor *lessor = create_primary(0);
+
+    update(lessor, lease_of(1, 10, 5), 0);
+    take_over(lessor, 1000, 0, 9000);
+    expect_remaining(lessor, 9000, 1, 11000);
+    take_over(lessor, 1000, 0, 12000);
+    expect_remaining(lessor, 12000, 1, 8000);
+    /* The time without a leader does not count. */
+    take_over(lessor, 1000, 60000, 73000);
+    expect_remaining(lessor, 73000, 1, 7000);
+    update(lessor, lease_of(1, 10, 6), 74000);
+    for (uint64_t now_ms = 80000; now_ms <= 91000; now_ms += 100) {
+        take_over(lessor, 1000, 0, now_ms);
+        expect_remaining(lessor, now_ms, 1, 91000 - now_ms);
+    }
+    expect_expired(lessor, 91000, 1, 6);
+    lessor_destroy(lessor);
+}
+
+/* Each leader has just restarted, so it knows only what its predecessors have checkpointed. */
+Test(lessor, checkpoints_let_a_lease_expire_under_leaders_that_restart)
+{
+    struct lessor *lessor = create_primary(0);
+    struct lease lease = lease_of(1, 10, 5);
+    struct lessor_due due[MAX] = {{.expired = false}};
+    uint64_t now_ms = 0;
+
+    while (!due[0].expired) {
+        cr_assert_lt(now_ms, 15000);
+        lessor_clear(lessor);
+        update(lessor, lease, now_ms);
+        take_over(lessor, 1000, 0, now_ms);
+        now_ms += 1200;
+        cr_assert_eq(lessor_take_due(lessor, at_ms(now_ms), due, MAX), 1);
+        lease.remaining_s = due[0].remaining_s;
+    }
+    cr_assert_geq(now_ms, 10000);
     lessor_destroy(lessor);
 }
 

@@ -1,0 +1,280 @@
+#include "apid/v3/services/ticket.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "apid/v3/services/wait_queue.h"
+
+/* Maximum size of the lease ID suffix of a key: a sign, the hex digits and a NUL. */
+#define LEASE_TEXT_BYTES 18
+
+/* Interval between attempts to withdraw a key. */
+#define RETRY_MS 100
+
+struct ticket {
+    struct v3 *v3;
+    struct rpc *rpc; /* NULL once the call has ended. */
+    struct ticket_options options;
+    struct ms_key_range key;
+    uint64_t mod_revision; /* Mod revision of the key after the last ticket_write(). */
+    bool must_withdraw;
+    bool is_pending;                /* The store holds `proposal`. */
+    struct ms_queue_node abandoned; /* Link in v3->abandoned_tickets once the call has ended. */
+    struct store_proposal proposal;
+    struct ms_op txn;
+    struct ms_compare compares[2];
+    struct ms_op ops[3];
+    uint8_t data[]; /* The key, the end of the queue's range, and the value. */
+};
+
+struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options)
+{
+    const struct ms_key_range *queue = &options->queue;
+    const bool is_negative = (int64_t)options->lease < 0;
+    struct ticket *ticket;
+    uint8_t *at;
+
+    if (rpc->v3->abandoned_count >= TICKETS_ABANDONED_MAX) {
+        return NULL;
+    }
+    ticket = calloc(1, sizeof(*ticket) + queue->key_bytes + LEASE_TEXT_BYTES + queue->end_bytes +
+                           options->value.len_bytes);
+    if (ticket == NULL) {
+        return NULL;
+    }
+    ticket->v3 = rpc->v3;
+    ticket->rpc = rpc;
+    ticket->options = *options;
+    /* The queue's prefix is also a prefix of the key. */
+    ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
+    at = ticket->data + queue->key_bytes;
+    at += snprintf((char *)at, LEASE_TEXT_BYTES, "%s%" PRIx64, is_negative ? "-" : "",
+                   is_negative ? -options->lease : options->lease);
+    ticket->key =
+        (struct ms_key_range){.key = ticket->data, .key_bytes = (size_t)(at - ticket->data)};
+    ticket->options.queue.end = memcpy(at, queue->end, queue->end_bytes);
+    if (options->value.len_bytes > 0) {
+        ticket->options.value.data =
+            memcpy(at + queue->end_bytes, options->value.data, options->value.len_bytes);
+    }
+    return ticket;
+}
+
+struct ms_key_range ticket_key(const struct ticket *ticket)
+{
+    return ticket->key;
+}
+
+static void destroy(struct ticket *ticket)
+{
+    ms_queue_remove(&ticket->abandoned);
+    ticket->v3->abandoned_count--;
+    free(ticket);
+}
+
+/* Proposes ticket->txn. The ticket may be freed before this function returns. */
+static void propose(struct ticket *ticket, store_done *done, void (*on_overdue)(void *ctx))
+{
+    ticket->is_pending = true;
+    ticket->proposal = (struct store_proposal){
+        .call = {.done = done,
+                 .ctx = ticket,
+                 .deadline = ms_clock_add_ms(ms_clock_now(), ticket->v3->timeout_ms)},
+        .command.kind = MS_COMMAND_OP,
+        .op = &ticket->txn,
+        .on_overdue = on_overdue};
+    store_propose(ticket->v3->store, &ticket->proposal);
+}
+
+/* ---- withdrawing the key ---- */
+
+static void on_withdrawn(void *ctx, const struct store_result *result)
+{
+    struct ticket *ticket = ctx;
+
+    ticket->is_pending = false;
+    if (result->status == STORE_OK && result->code == MS_RESULT_OK) {
+        destroy(ticket);
+    }
+}
+
+/* Continues with a ticket whose call has ended and that has no pending proposal. */
+static void withdraw(struct ticket *ticket)
+{
+    if (!ticket->must_withdraw) {
+        destroy(ticket);
+        return;
+    }
+    ticket->compares[0] = (struct ms_compare){
+        .target = MS_COMPARE_MOD, .range = ticket->key, .number = ticket->mod_revision};
+    ticket->ops[0] = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .range = ticket->key};
+    ticket->txn = (struct ms_op){
+        .kind = MS_OP_TXN,
+        .txn = {.compares = ticket->compares, .compare_count = 1, .success = {ticket->ops, 1}}};
+    propose(ticket, on_withdrawn, NULL);
+}
+
+void ticket_release(struct ticket *ticket)
+{
+    ticket->rpc = NULL;
+    ms_queue_append(&ticket->v3->abandoned_tickets, &ticket->abandoned);
+    ticket->v3->abandoned_count++;
+    if (!ticket->is_pending) {
+        withdraw(ticket);
+    }
+}
+
+/* Calls `visit` for every ticket whose call has ended. The callback may free that ticket. */
+static void for_each_abandoned(struct v3 *v3, void (*visit)(struct ticket *ticket))
+{
+    struct ms_queue_node *node = ms_queue_first(&v3->abandoned_tickets);
+
+    while (node != NULL) {
+        struct ticket *ticket = MS_CONTAINER_OF(node, struct ticket, abandoned);
+
+        node = ms_queue_next(&v3->abandoned_tickets, node);
+        visit(ticket);
+    }
+}
+
+static void retry(struct ticket *ticket)
+{
+    if (!ticket->is_pending) {
+        withdraw(ticket);
+    }
+}
+
+void tickets_pump(struct v3 *v3, struct ms_instant now)
+{
+    if (v3->abandoned_count > 0 && now.ns >= v3->withdraw_at.ns) {
+        v3->withdraw_at = ms_clock_add_ms(now, RETRY_MS);
+        for_each_abandoned(v3, retry);
+    }
+}
+
+static void discard(struct ticket *ticket)
+{
+    if (ticket->is_pending) {
+        store_cancel(&ticket->proposal.call);
+    }
+    destroy(ticket);
+}
+
+void tickets_fini(struct v3 *v3)
+{
+    for_each_abandoned(v3, discard);
+}
+
+/* ---- writing the key ---- */
+
+static uint64_t *granted_revision(const struct ticket *ticket)
+{
+    return &ticket->v3
+                ->granted[XXH3_64bits(ticket->key.key, ticket->key.key_bytes) % V3_GRANTED_SLOTS];
+}
+
+void ticket_grant(struct ticket *ticket)
+{
+    ticket->must_withdraw = false;
+    *granted_revision(ticket) = ticket->mod_revision;
+}
+
+/* Decodes the result of ticket_write(). Returns false if the result is malformed. */
+static bool read_position(const struct ms_op_result *txn, struct ticket_position *out)
+{
+    struct ms_result_list results = txn->list;
+    struct ms_op_result result;
+    struct ms_kv found[2]; /* The ticket's key and the first key of the queue. */
+    size_t count = 0;
+
+    while (count < 2 && ms_result_list_next(&results, &result)) {
+        count += ms_kv_list_next(&result.kvs, &found[count]);
+    }
+    if (count == 2) {
+        *out = (struct ticket_position){.create_revision = found[0].create_revision,
+                                        .mod_revision = found[0].mod_revision,
+                                        .revision = txn->revision,
+                                        .is_first =
+                                            found[0].create_revision == found[1].create_revision};
+    }
+    return count == 2;
+}
+
+static void on_written(void *ctx, const struct store_result *result)
+{
+    struct ticket *ticket = ctx;
+    struct rpc *rpc = ticket->rpc;
+    struct ticket_position position = {0};
+    enum v3_error error = result->status != STORE_OK ? v3_error_of_store(result->status)
+                                                     : v3_error_of_result(result->code);
+
+    ticket->is_pending = false;
+    if (error == V3_ERROR_NONE && !read_position(result->op, &position)) {
+        error = V3_ERROR_FAILED;
+    }
+    if (error == V3_ERROR_NONE) {
+        ticket->mod_revision = position.mod_revision;
+        /* If the key was already first, the client may hold the lock through an earlier call. */
+        ticket->must_withdraw =
+            (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0 &&
+            (!position.is_first || position.create_revision == position.mod_revision);
+    }
+    if (rpc == NULL) {
+        withdraw(ticket);
+        return;
+    }
+    rpc->awaits_store = false;
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+    } else {
+        ticket->options.on_written(rpc, &position);
+    }
+}
+
+static void on_write_overdue(void *ctx)
+{
+    const struct ticket *ticket = ctx;
+
+    if (ticket->rpc != NULL) {
+        rpc_reject(ticket->rpc, V3_ERROR_TIMED_OUT);
+    }
+}
+
+void ticket_write(struct ticket *ticket)
+{
+    const struct ticket_options *options = &ticket->options;
+    enum ms_result_code code;
+
+    /* As in etcd, the holder can repeat its call without changing the revision. */
+    ticket->compares[0] = (struct ms_compare){
+        .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};
+    ticket->compares[1] = (struct ms_compare){.target = MS_COMPARE_VALUE,
+                                              .range = ticket->key,
+                                              .value = options->value.data,
+                                              .value_bytes = options->value.len_bytes};
+    ticket->ops[0] = (struct ms_op){.kind = MS_OP_PUT,
+                                    .range = ticket->key,
+                                    .put = {.value = options->value.data,
+                                            .value_bytes = options->value.len_bytes,
+                                            .lease = options->lease}};
+    ticket->ops[1] =
+        (struct ms_op){.kind = MS_OP_RANGE, .flags = MS_OP_KEYS_ONLY, .range = ticket->key};
+    ticket->ops[2] = wait_queue_first_op(&options->queue);
+    ticket->ops[2].flags = MS_OP_KEYS_ONLY;
+    ticket->txn = (struct ms_op){.kind = MS_OP_TXN,
+                                 .txn = {.compares = ticket->compares,
+                                         .compare_count = 2,
+                                         .success = {&ticket->ops[1], 2},
+                                         .failure = {ticket->ops, 3}}};
+    code = ms_op_check(&ticket->txn);
+    if (code != MS_RESULT_OK) {
+        rpc_reject(ticket->rpc, v3_error_of_result(code));
+        return;
+    }
+    ticket->rpc->awaits_store = true;
+    propose(ticket, on_written, on_write_overdue);
+}

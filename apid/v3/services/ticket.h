@@ -1,0 +1,68 @@
+/*
+ * Ticket: the key with which one Lock or Campaign call stands in a wait queue (wait_queue.h).
+ *
+ * A call that ends without the lock must not leave its key behind, because the lease may live on.
+ * The ticket therefore outlives the call. It waits for the outcome of a write in progress, and then
+ * withdraws the key, retrying until the deletion is committed.
+ *
+ * The client may meanwhile have retried on another member with the same lease, and thus the same
+ * key. Two rules keep a late withdrawal from releasing the lock of that second call:
+ *
+ *   - A ticket deletes the key only if the key still has the mod revision that the ticket wrote.
+ *   - A call acquires the lock only with a mod revision that no ticket will withdraw: one that it
+ *     wrote itself, or one with which this process has already granted the lock.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_TICKET_H
+#define METASTORE_APID_V3_SERVICES_TICKET_H
+
+#include "apid/v3/rpc/rpc.h"
+
+/* New Lock and Campaign calls are rejected while this many tickets await their withdrawal. */
+#define TICKETS_ABANDONED_MAX 16384
+
+struct ticket;
+
+/* The state of a ticket's key after a write. */
+struct ticket_position {
+    uint64_t create_revision;
+    uint64_t mod_revision;
+    uint64_t revision; /* The store's revision. */
+    bool is_first;
+};
+
+struct ticket_options {
+    struct ms_key_range queue; /* All keys of the wait queue. */
+    uint64_t lease;
+    struct v3_span value;
+    /* Called after each successful ticket_write(). */
+    void (*on_written)(struct rpc *rpc, const struct ticket_position *position);
+};
+
+/*
+ * Creates a ticket for the call, and copies the options. Returns NULL if memory is exhausted or if
+ * TICKETS_ABANDONED_MAX is reached.
+ */
+struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
+
+/* Returns the ticket's key, which is valid until ticket_release(). */
+struct ms_key_range ticket_key(const struct ticket *ticket);
+
+/*
+ * Writes the key and calls on_written, or ends the call with an error. An existing key keeps its
+ * position in the queue.
+ */
+void ticket_write(struct ticket *ticket);
+
+/* Records that the call is granting the lock, so that the key stays. The key must be first. */
+void ticket_grant(struct ticket *ticket);
+
+/* Ends the call's use of the ticket, and withdraws the key unless the lock was granted. */
+void ticket_release(struct ticket *ticket);
+
+/* Retries the withdrawals that have failed. Call it in every event loop iteration. */
+void tickets_pump(struct v3 *v3, struct ms_instant now);
+
+/* Frees the tickets that await their withdrawal. Call it only when apid exits. */
+void tickets_fini(struct v3 *v3);
+
+#endif

@@ -1,0 +1,25 @@
+/*
+ * Lease relay: carries a follower's query for the remaining time of a lease to the leader, whose
+ * timers decide when leases expire, and carries the response back.
+ *
+ *   apid -> raftd -> leader's raftd -> leader's storaged, and back along the same path
+ *
+ * The relay keeps no state. It drops a message that it cannot pass on, and apid asks again.
+ */
+#ifndef METASTORE_RAFTD_LEASE_RELAY_H
+#define METASTORE_RAFTD_LEASE_RELAY_H
+
+#include "common/ipc/link.h"
+#include "raftd/node.h"
+
+/* Size of an encoded PEERS_CONTROL_LEASE_QUERY or PEERS_CONTROL_LEASE_TIME message. */
+#define LEASE_RELAY_BYTES 40
+
+/* Handles LEASE_ASK from an apid or LEASE_MEASURED from storaged. */
+void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message);
+
+/* Handles a query or a response from a peer. Returns MS_EPROTO if its size is wrong. */
+int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
+                               const uint8_t *data, size_t len_bytes);
+
+#endif
