@@ -216,6 +216,10 @@ static void parse_received(struct watchers *watchers, struct watcher *watcher)
             begin_at_oldest(watchers, watcher, at);
             return;
         }
+        if (strncmp(at, "event: error", strlen("event: error")) == 0) {
+            disconnect(watcher); /* The member has an outage, so resume on another member. */
+            return;
+        }
         if (watcher->is_v3) {
             parse_v3_message(watcher, at);
         } else {
