@@ -12,6 +12,16 @@
 /* Minimum number of election timeouts between leadership transfers caused by a full disk. */
 #define FULL_PAUSE_TIMEOUTS 10u
 
+static bool has_diverged(const struct leader_transfer *transfer, node_id id)
+{
+    for (size_t i = 0; i < transfer->diverged_count; i++) {
+        if (transfer->diverged[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /*
  * Returns the connected voter with the longest log, or 0 if there is none. last_choice is returned
  * only if there is no other candidate.
@@ -25,6 +35,7 @@ static node_id find_transferee(const struct leader_transfer *transfer,
         const struct raft_progress_status *member = &status->progress[i];
 
         if (member->id == transfer->config->id || member->is_learner ||
+            has_diverged(transfer, member->id) ||
             !peers_network_is_connected(transfer->network, member->id)) {
             continue;
         }
@@ -57,6 +68,8 @@ static const char *reason_text(enum leader_transfer_reason reason)
         return "the log disk has been stalled for an election timeout";
     case LEADER_TRANSFER_DISK_FULL:
         return "this node is out of disk space";
+    case LEADER_TRANSFER_DIVERGED:
+        return "the state of this node has diverged";
     }
     return "none";
 }
@@ -194,6 +207,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
     } else if (leads && disk_stalled) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
+    } else if (leads && transfer->is_quarantined) {
+        /* The node may still campaign, because it may have the only complete log of a quorum. */
+        begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_FULL, now);
     } else if (transfer->reason != LEADER_TRANSFER_SHUTTING_DOWN) {

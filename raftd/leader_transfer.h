@@ -23,6 +23,7 @@ enum leader_transfer_reason {
     LEADER_TRANSFER_DISK_STALLED,  /* storaged has not acknowledged a write for an election timeout.
                                     */
     LEADER_TRANSFER_DISK_FULL,     /* The local disk is full, and another member may have space. */
+    LEADER_TRANSFER_DIVERGED,      /* The local state is wrong, and only a leader can repair it. */
 };
 
 struct leader_transfer {
@@ -34,6 +35,11 @@ struct leader_transfer {
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
     const struct disk_pressure *disk;
+
+    /* The owner updates these inputs from STATE_STATUS. */
+    bool is_quarantined;
+    size_t diverged_count;
+    node_id diverged[MS_STATUS_MEMBERS_MAX];
 
     enum leader_transfer_reason reason;
     struct ms_instant since;      /* Start of the current transfer. */

@@ -13,16 +13,15 @@
 #include "raftd/node_private.h"
 
 /*
- * Proposes a command that no client waits for, if this node is the leader. Dropping such a command
- * is safe, because its sender repeats it for as long as it is needed.
+ * Proposes a command that no client waits for. Dropping such a command is safe, because its sender
+ * repeats it for as long as it is needed.
  */
-static void propose_if_leader(struct raftd_node *node, const uint8_t *command, size_t len_bytes)
+static void propose_internal(struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
     struct raft_entry entry = {.type = RAFT_ENTRY_NORMAL, .len_bytes = len_bytes};
     uint8_t *bytes = NULL;
 
-    if (node->phase != NODE_RUNNING || node->basic.state != RAFT_STATE_LEADER ||
-        !disk_pressure_has_space(&node->disk, command, len_bytes) ||
+    if (node->phase != NODE_RUNNING || !disk_pressure_has_space(&node->disk, command, len_bytes) ||
         raft_buffer_create(&node->alloc, len_bytes, &entry.owner, &bytes) != MS_OK) {
         return;
     }
@@ -35,6 +34,7 @@ static void propose_if_leader(struct raftd_node *node, const uint8_t *command, s
 int raftd_node_handle_internal_proposal(struct raftd_node *node,
                                         const struct ms_ipc_message *message)
 {
+    struct ms_internal_proposal proposal;
     const uint8_t *command;
     int rc;
 
@@ -46,8 +46,11 @@ int raftd_node_handle_internal_proposal(struct raftd_node *node,
         return MS_OK; /* storaged repeats the command. */
     }
     rc = cluster_version_check_command(&node->version, command, message->payload_bytes, node->now);
-    if (rc == MS_OK) {
-        propose_if_leader(node, command, message->payload_bytes);
+    memcpy(&proposal, message->body, sizeof(proposal));
+    /* A diverged state must not decide which leases expire or which history is compacted. */
+    if (rc == MS_OK && (proposal.from_any_member != 0 || (node->basic.state == RAFT_STATE_LEADER &&
+                                                          !node->transfer.is_quarantined))) {
+        propose_internal(node, command, message->payload_bytes);
     }
     return rc == MS_ECORRUPT ? MS_EPROTO : MS_OK;
 }
@@ -58,9 +61,9 @@ void raftd_node_raise_version(struct raftd_node *node)
     uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.cluster_version)];
 
     command.cluster_version = cluster_version_run(&node->version, node->now);
-    if (command.cluster_version != 0) {
+    if (command.cluster_version != 0 && node->basic.state == RAFT_STATE_LEADER) {
         ms_command_encode(&command, bytes);
-        propose_if_leader(node, bytes, sizeof(bytes));
+        propose_internal(node, bytes, sizeof(bytes));
     }
 }
 

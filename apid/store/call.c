@@ -92,3 +92,15 @@ void call_expire_due(struct store *store, struct ms_instant now)
         }
     }
 }
+
+void call_fail_all(struct store *store)
+{
+    struct ms_heap_node *first;
+
+    while ((first = ms_heap_first(&store->deadlines)) != NULL) {
+        struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
+        const enum store_status status = call->kind->timeout_status;
+
+        call_fail(call, status == STORE_READ_TIMEOUT ? STORE_HALTED : status);
+    }
+}

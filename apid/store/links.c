@@ -85,6 +85,16 @@ static bool get_private_payload(struct store *store, const struct ms_ipc_message
     return true;
 }
 
+static void set_halt(struct store *store, enum ms_outage halt)
+{
+    const bool is_new = store->halt != halt;
+
+    store->halt = halt;
+    if (is_new && halt == MS_OUTAGE_CORRUPT) {
+        call_fail_all(store); /* their results would come from the diverged state */
+    }
+}
+
 /* Handles one message. Returns false on a protocol violation. */
 static bool handle(struct store *store, const struct ms_ipc_message *message)
 {
@@ -147,7 +157,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         if (body.space.halt >= MS_OUTAGE_COUNT) {
             return false;
         }
-        store->halt = (enum ms_outage)body.space.halt;
+        set_halt(store, (enum ms_outage)body.space.halt);
         return true;
     case MS_IPC_STORE_VALUE:
         store_record_revision(store, body.value.store_revision);

@@ -119,6 +119,9 @@ void call_expire_due(struct store *store, struct ms_instant now);
 /* Completes a call that has not been admitted with STORE_HALTED. */
 void call_reject_halted(const struct store_call *call);
 
+/* Fails all pending calls after a halt: reads with STORE_HALTED, others with an unknown outcome. */
+void call_fail_all(struct store *store);
+
 /* Converts an enum ms_reject_reason from raftd to a store status. */
 enum store_status status_of_reject_reason(uint32_t reason);
 

@@ -72,7 +72,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct ms_command *command = &proposal->command;
     struct store_call *call = &proposal->call;
 
-    if (store->halt != MS_OUTAGE_NONE) {
+    /* A member that has diverged still applies entries, so it can show the operator its alarm. */
+    if (store->halt != MS_OUTAGE_NONE &&
+        !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
         call_reject_halted(call);
         return;
     }

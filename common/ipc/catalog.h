@@ -77,6 +77,7 @@ enum ms_link_kind {
     X(0x0313, LOG_TERMS_READ,    RAFT_APPLY, RAFTD,    STORAGED, struct ms_log_terms_read,    NONE)      \
     X(0x0314, LOG_TERMS,         RAFT_APPLY, STORAGED, RAFTD,    struct ms_log_terms,         BYTES)     \
     X(0x0315, SNAP_REVERIFY,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_snap_reverify,     NONE)      \
+    X(0x0316, STATE_STATUS,      RAFT_APPLY, STORAGED, RAFTD,    struct ms_state_status,      BYTES)     \
     X(0x031e, LEASE_MEASURE,     RAFT_APPLY, RAFTD,    STORAGED, struct ms_lease_time,        NONE)      \
     X(0x031f, LEASE_MEASURED,    RAFT_APPLY, STORAGED, RAFTD,    struct ms_lease_time,        NONE)      \
     X(0x0401, STORE_OPENED,      API_STORE,  STORAGED, APID,     struct ms_store_opened,      BYTES)     \
@@ -379,7 +380,20 @@ struct ms_log_compacted {
  * Delivery is best effort.
  */
 struct ms_internal_proposal {
-    uint64_t reserved;
+    /* 1 for a state check, which a follower forwards and a quarantined member may propose */
+    uint64_t from_any_member;
+};
+
+/*
+ * STATE_STATUS: reports the consequences of the state checks. The payload is the ids of the members
+ * that have diverged. The message is sent on every change, and is repeated while any field is
+ * nonzero. All fields are zero on a new link.
+ */
+struct ms_state_status {
+    /* if not 0, raftd asks the leader for a snapshot with at least this index */
+    raft_index repair_index;
+    uint32_t is_quarantined; /* 1 if this member's state is wrong, so that it must not lead */
+    uint32_t diverged_count;
 };
 
 /*

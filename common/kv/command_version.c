@@ -18,6 +18,8 @@ uint32_t ms_command_required_version(const struct ms_command *command, struct ms
     case MS_COMMAND_ALARM:
     case MS_COMMAND_CLUSTER_VERSION:
         return MS_CLUSTER_VERSION_1;
+    case MS_COMMAND_STATE_CHECK:
+        return MS_CLUSTER_VERSION_2;
     }
     return MS_COMMAND_VERSION_UNKNOWN;
 }

@@ -13,7 +13,10 @@
 /* All alarms are concatenated in a single metadata record. */
 static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
 
-_Static_assert(MS_ALARMS_MAX *MS_ALARM_BYTES <= SESSIONS_BODY_MAX,
+/* A list holds the alarms of clients, and those of the state check for members and the cluster. */
+#define LIST_BYTES_MAX ((MS_ALARMS_MAX + MS_STATUS_MEMBERS_MAX + 1) * MS_ALARM_BYTES)
+
+_Static_assert(LIST_BYTES_MAX <= SESSIONS_BODY_MAX,
                "a result that lists all alarms must fit in a session body");
 
 static size_t encode(const struct apply_alarms *alarms, uint64_t kind,
@@ -145,12 +148,22 @@ static int activate(struct apply_step *step)
 /* Deactivates an alarm. The result is empty if the alarm was not active. */
 static int deactivate(struct apply_step *step)
 {
+    const struct ms_alarm *alarm = &step->command->alarm;
+    const bool is_of_check = alarm->kind == MS_ALARM_CORRUPT &&
+                             state_check_has_alarm(&step->apply->check, alarm->member);
     struct apply_alarms *alarms = &step->apply->alarms;
     size_t at = find(step);
     int rc;
 
+    if (is_of_check) {
+        state_check_disarm(&step->apply->check, alarm->member);
+        rc = apply_state_check_store(step);
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
     if (at == alarms->count) {
-        return MS_OK;
+        return is_of_check ? return_command_alarm(step) : MS_OK;
     }
     alarms->count--;
     memmove(&alarms->items[at], &alarms->items[at + 1],
@@ -159,14 +172,30 @@ static int deactivate(struct apply_step *step)
     return rc == MS_OK ? return_command_alarm(step) : rc;
 }
 
+static int list(struct apply_step *step)
+{
+    const struct state_check *check = &step->apply->check;
+    const uint64_t kind = step->command->alarm.kind;
+    uint8_t encoded[LIST_BYTES_MAX];
+    size_t used = encode(&step->apply->alarms, kind, encoded);
+
+    for (size_t i = 0; kind != MS_ALARM_NO_SPACE && i <= check->latest.count; i++) {
+        const struct ms_alarm alarm = {.member = i == 0 ? 0 : check->latest.members[i - 1].id,
+                                       .kind = MS_ALARM_CORRUPT};
+
+        if (state_check_has_alarm(check, alarm.member)) {
+            ms_alarm_encode(&alarm, encoded + used);
+            used += MS_ALARM_BYTES;
+        }
+    }
+    return set_result_body(step, encoded, used);
+}
+
 int apply_alarm_command(struct apply_step *step)
 {
-    uint8_t encoded[MS_ALARMS_MAX * MS_ALARM_BYTES];
-
     switch (step->command->alarm_action) {
     case MS_ALARM_GET:
-        return set_result_body(step, encoded,
-                               encode(&step->apply->alarms, step->command->alarm.kind, encoded));
+        return list(step);
     case MS_ALARM_ACTIVATE:
         return activate(step);
     case MS_ALARM_DEACTIVATE:
@@ -179,7 +208,7 @@ int apply_alarm_command(struct apply_step *step)
 
 static enum ms_result_code rejection_code(const struct apply_step *step)
 {
-    bool is_corrupt = (step->apply->alarms.kinds & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
+    bool is_corrupt = (apply_alarm_kinds(step->apply) & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0;
     bool grows_store = false;
     bool changes = true;
 
@@ -203,6 +232,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_EXPIRE:
     case MS_COMMAND_LEASE_CHECKPOINT:
     case MS_COMMAND_ALARM:
+    case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_CLUSTER_VERSION:
         changes = false;
         break;
@@ -216,11 +246,12 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
 
 bool apply_alarms_reject(struct apply_step *step)
 {
-    step->outcome.code = step->apply->alarms.kinds == 0 ? MS_RESULT_OK : rejection_code(step);
+    step->outcome.code = apply_alarm_kinds(step->apply) == 0 ? MS_RESULT_OK : rejection_code(step);
     return step->outcome.code != MS_RESULT_OK;
 }
 
 uint32_t apply_alarm_kinds(const struct apply *apply)
 {
-    return apply->alarms.kinds;
+    return apply->alarms.kinds |
+           (apply->check.latest.disputed ? MS_ALARM_BIT(MS_ALARM_CORRUPT) : 0);
 }

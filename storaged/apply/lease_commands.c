@@ -147,6 +147,7 @@ int apply_lease_command(struct apply_step *step)
     case MS_COMMAND_COMPACT:
     case MS_COMMAND_OP:
     case MS_COMMAND_ALARM:
+    case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_CLUSTER_VERSION:
         break;
     }

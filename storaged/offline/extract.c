@@ -15,6 +15,7 @@
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/offline/check_private.h"
+#include "storaged/recovery/quarantine.h"
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
 
@@ -151,8 +152,19 @@ int extract_run(const struct check_options *options, int fd, struct ms_err *err)
 {
     struct extract extract = {.check = {.options = options}, .fd = fd};
     const struct check *check = &extract.check;
-    int rc = check_parts(&extract.check, err);
+    struct quarantine quarantine;
+    int rc = quarantine_load(options->config, &quarantine, err);
 
+    if (rc == MS_OK && quarantine.is_active) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the state in %s has diverged from the other members; use another "
+                          "member's directory, or delete the file " NODE_FILE_QUARANTINE
+                          " in it to use this state anyway",
+                          options->config->node_dir);
+    }
+    if (rc == MS_OK) {
+        rc = check_parts(&extract.check, err);
+    }
     if (rc == MS_OK && check->log == NULL) {
         rc = ms_err_set(err, MS_ECORRUPT, 0,
                         "%s has no readable log; the files in its " NODE_DIR_SNAPSHOTS

@@ -214,3 +214,11 @@ int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link
     }
     return rc;
 }
+
+bool snapshot_incoming_completed(const struct snapshot_incoming *in, struct snapshot_file *out)
+{
+    *out = (struct snapshot_file){.index = in->transfer.index,
+                                  .term = in->transfer.term,
+                                  .size_bytes = in->transfer.size_bytes};
+    return in->progress.complete != 0;
+}

@@ -40,6 +40,7 @@ struct snapshot_outgoing {
     struct snapshot_files *files; /* borrowed */
     struct snapshot_reverify *reverify;
     bool needs_replacement; /* See snapshot_outgoing_needs_replacement(). */
+    bool is_forbidden;      /* See snapshot_outgoing_forbid(). */
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
@@ -203,6 +204,10 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
     int fd = -1;
     int rc;
 
+    if (out->is_forbidden) {
+        reject(session, MS_ENOENT);
+        return;
+    }
     if (snapshot_files_get(out->files, 0, &newest) != MS_OK || newest.index < session->min_index) {
         return;
     }
@@ -291,6 +296,17 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out)
             reject(&out->sessions[i], MS_ENOENT);
         }
     }
+}
+
+void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden)
+{
+    if (is_forbidden && !out->is_forbidden) {
+        snapshot_outgoing_reject_waiting(out);
+        for (size_t i = 0; i < SNAPSHOT_OUTGOING_SESSIONS_MAX; i++) {
+            out->sessions[i].corrupt = true;
+        }
+    }
+    out->is_forbidden = is_forbidden;
 }
 
 /* Returns true if the session is open and the log after its snapshot is small enough to retain. */

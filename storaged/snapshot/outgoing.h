@@ -85,6 +85,13 @@ bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_
  */
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
+/*
+ * Forbids or allows sending snapshots. While it is forbidden, new and waiting sessions are
+ * rejected. Sessions that were open fail at their next read, even if sending has been allowed
+ * again.
+ */
+void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden);
+
 /* Rejects all waiting sessions. Call it when no snapshot can be created. */
 void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
 

@@ -111,10 +111,9 @@ END
 }
 
 # Masks values that legitimately differ: IDs, names, ports, versions, sizes, Raft indexes and times.
-# Also removes the client library's log lines, and compact_revision, on which metastore's hash does
-# not depend.
+# Also removes the client library's log lines.
 normalize() {
-    sed -E -e '/^\{"level":/d; s/,"compact_revision":[0-9]+//' \
+    sed -E -e '/^\{"level":/d' \
         -e 's/127\.0\.0\.1:[0-9]{4,5}/ADDRESS/g; s/\b(default|node1)\b/NAME/g' \
         -e 's/took = [0-9.]+.?s/took = TIME/; s/remaining\([0-9]+s/remaining(TIME/' \
         -e 's/"(cluster_id|member_id|ID|lease|leader|raft[A-Z_a-z]+|dbSize|dbSizeInUse|hash)":[0-9]+/"\1":N/g' \

@@ -101,7 +101,8 @@ static bool add_alarm_errors(struct rpc *rpc, const struct store_health *health,
     static const struct v3_span texts[] = {[MS_ALARM_NO_SPACE] = V3_TEXT("alarm:NOSPACE "),
                                            [MS_ALARM_CORRUPT] = V3_TEXT("alarm:CORRUPT ")};
     const uint32_t alarms =
-        health->alarms | (is_out_of_space(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0);
+        health->alarms | (is_out_of_space(health) ? MS_ALARM_BIT(MS_ALARM_NO_SPACE) : 0) |
+        (store_outage(rpc->v3->store) == MS_OUTAGE_CORRUPT ? MS_ALARM_BIT(MS_ALARM_CORRUPT) : 0);
 
     for (unsigned kind = MS_ALARM_NO_SPACE; kind <= MS_ALARM_KIND_MAX; kind++) {
         if ((alarms & MS_ALARM_BIT(kind)) != 0) {
@@ -197,6 +198,20 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
     hashing->sum = XXH3_64bits_withSeed(kv->value, kv->value_bytes, hashing->sum);
 }
 
+/*
+ * Returns the compact revision for HashKV. As in etcd, it is -1 if the history was never compacted.
+ * A compaction that overtook the finished hash does not count.
+ */
+static int64_t compact_revision(const struct rpc *rpc)
+{
+    const uint64_t compacted = gauge(rpc, MS_METRIC_STORE_COMPACTED);
+
+    if (compacted == 0) {
+        return -1;
+    }
+    return (int64_t)(compacted < rpc->op.get.revision ? compacted : rpc->op.get.revision);
+}
+
 static void on_hash_page(struct rpc *rpc, const struct store_result *result);
 
 static void read_hash_page(struct rpc *rpc)
@@ -241,6 +256,7 @@ static void on_hash_page(struct rpc *rpc, const struct store_result *result)
         const struct v3_hash_kv_response response = {
             .header = rpc_header(rpc, result->op->revision),
             .hash = (uint32_t)hashing->sum,
+            .compact_revision = compact_revision(rpc),
             .hash_revision = (int64_t)rpc->op.get.revision};
 
         rpc_respond(rpc, &response);

@@ -6,6 +6,7 @@
  *
  * The environment variable MS_OPERATIONS sets the number of operations.
  */
+#include "storaged/engine/state_hash.h"
 #include "tests/unit/storaged/rocks/engine_pair.h"
 
 #ifdef MS_SANITIZED
@@ -248,6 +249,22 @@ static void restart(struct pair *pair)
     }
 }
 
+/* The sides have different engines, and physical compaction has made different progress on each. */
+static void compare_state_hashes(struct pair *pair)
+{
+    uint64_t hashes[SIDES];
+
+    for (size_t i = 0; i < SIDES; i++) {
+        struct engine *engine = pair->sides[i].engine;
+        struct engine_snapshot *snapshot;
+
+        MUST(engine_snapshot_begin(engine, &snapshot, err));
+        MUST(state_hash(engine, snapshot, NULL, &hashes[i], err));
+        engine_snapshot_end(engine, snapshot);
+    }
+    cr_assert_eq(hashes[0], hashes[1]);
+}
+
 static void run_housekeeping(struct pair *pair)
 {
     for (size_t i = 0; i < SIDES; i++) {
@@ -323,6 +340,9 @@ Test(rocks_differential, both_engines_give_the_same_results)
         apply_on_both(&pair);
         compare(&pair);
         run_housekeeping(&pair);
+        if (one_in(&pair.random, 200)) {
+            compare_state_hashes(&pair);
+        }
         if (one_in(&pair.random, 500)) {
             swap_kinds(&pair);
             compare_thoroughly(&pair);

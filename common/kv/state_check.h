@@ -1,0 +1,63 @@
+/*
+ * The encoding of a state check, in which the members compare a hash of their state at one log
+ * index. It is the body of MS_COMMAND_STATE_CHECK, and also the record in which the state machine
+ * keeps the latest check (storaged/apply/state_check.h).
+ *
+ *   offset size (little-endian)
+ *        0    8  round: the log index of the command that began the check
+ *        8    8  1 if the check is disputed, otherwise 0; always 0 in a command
+ *       16    .  members, each: 8 id, 8 hash, 8 flags (enum ms_check_flag bits)
+ *
+ * A command with round 0 begins a check among the listed members. Any other command reports the
+ * hashes of the listed members for that round.
+ */
+#ifndef METASTORE_COMMON_KV_STATE_CHECK_H
+#define METASTORE_COMMON_KV_STATE_CHECK_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/types.h"
+
+#define MS_CHECK_HEADER_BYTES 16
+#define MS_CHECK_MEMBER_BYTES 24
+#define MS_CHECK_BYTES_MAX    (MS_CHECK_HEADER_BYTES + MS_STATUS_MEMBERS_MAX * MS_CHECK_MEMBER_BYTES)
+
+/* The hash that a member reports if it cannot read its own state. It agrees with no hash. */
+#define MS_CHECK_UNREADABLE 0
+
+enum ms_check_flag {
+    MS_CHECK_VOTER = 1,
+    MS_CHECK_REPORTED = 2, /* the hash is valid */
+    /* the state came from another member's snapshot, and no check has confirmed it since */
+    MS_CHECK_COPY = 4,
+    MS_CHECK_DIVERGED = 8, /* the member's last conclusive comparison failed */
+};
+
+struct ms_check_member {
+    node_id id;
+    uint64_t hash;
+    uint64_t flags;
+};
+
+struct ms_check {
+    raft_index round;
+    bool disputed; /* the voters disagreed, and no majority settled the disagreement */
+    size_t count;
+    struct ms_check_member members[MS_STATUS_MEMBERS_MAX];
+};
+
+/* Returns true if an encoded check can have this length. Any bytes of such a length are valid. */
+bool ms_check_length_is_valid(size_t len_bytes);
+
+/* Encodes a check that has at least one member, and returns the length. */
+size_t ms_check_encode(const struct ms_check *check, uint8_t dst[MS_CHECK_BYTES_MAX]);
+
+/* Decodes a check. len_bytes must be valid according to ms_check_length_is_valid(). */
+void ms_check_decode(const uint8_t *data, size_t len_bytes, struct ms_check *out);
+
+/* Returns the position of a member in the check, or check->count if it is not listed. */
+size_t ms_check_find(const struct ms_check *check, node_id id);
+
+#endif

@@ -1,0 +1,209 @@
+/*
+ * Repair of a diverged state, up to the restart that rebuilds it (recovery/quarantine.h).
+ *
+ * A quarantined member keeps its part in Raft, because its log is intact and a quorum may depend on
+ * it. It also keeps applying entries, so that raftd can keep accepting them. It writes no snapshots
+ * and does not compact its log, so the leader's snapshot is still contiguous with the log when it
+ * arrives.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "storaged/apply/state_check.h"
+#include "storaged/node_private.h"
+
+/* ---- keeping the diverged state ---- */
+
+static void keep_state(void *ctx)
+{
+    struct node_repair *repair = ctx;
+
+    repair->status =
+        quarantine_keep_state(&repair->config, repair->engine, repair->snapshot,
+                              repair->state_bytes, &repair->thread.cancel, &repair->err);
+}
+
+static void store_quarantine(struct store_node *node)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    if (quarantine_store(node->options.config, &node->parts.quarantine, &err) != MS_OK) {
+        /* This process stays in quarantine. After a restart, the next check starts it again. */
+        ms_log_err(MS_LOG_ERROR, "cannot record the quarantine", &err);
+    }
+}
+
+/* The repair goes on even if the state could not be kept, because the majority has the data. */
+static void end_keeping(struct store_node *node)
+{
+    if (node->repair.status != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot keep the diverged state", &node->repair.err);
+    }
+    node->parts.quarantine.is_state_kept = true;
+    store_quarantine(node);
+}
+
+static void start_keeping(struct store_node *node)
+{
+    struct node_repair *repair = &node->repair;
+    struct engine_stats stats;
+
+    engine_stats(node->parts.engine, &stats);
+    repair->config = *node->options.config;
+    repair->engine = node->parts.engine;
+    repair->state_bytes = stats.used_bytes;
+    repair->status = engine_snapshot_begin(repair->engine, &repair->snapshot, &repair->err);
+    if (repair->status == MS_OK) {
+        work_thread_start(&repair->thread);
+    } else {
+        end_keeping(node);
+    }
+}
+
+void node_repair_collect(struct store_node *node)
+{
+    if (work_thread_collect(&node->repair.thread)) {
+        engine_snapshot_end(node->repair.engine, node->repair.snapshot);
+        end_keeping(node);
+    }
+}
+
+/* ---- the leader's snapshot ---- */
+
+/*
+ * Requires a snapshot that is newer than every snapshot of this member, so that none of its own
+ * files can be mistaken for it. The entry that begins a check lets an idle leader reach that index.
+ */
+static void require_newer_snapshot(struct store_node *node)
+{
+    node->repair.min_index = applier_meta(node->applier)->applied + 1;
+    node->check.is_wanted = true;
+}
+
+void node_repair_begin(struct store_node *node)
+{
+    node->parts.quarantine.is_active = true;
+    node->parts.quarantine.is_state_kept = false;
+    store_quarantine(node);
+    require_newer_snapshot(node);
+}
+
+/* Records a received snapshot in the quarantine, and ends the process so that it is installed. */
+static int restart_from(struct store_node *node, const struct snapshot_file *file,
+                        struct ms_err *err)
+{
+    struct quarantine next = node->parts.quarantine;
+    struct ms_err cause = {.status = MS_OK};
+
+    if (!quarantine_fits_log(node->parts.store, file->index, file->term) ||
+        !received_files_claim(node->parts.received, file->index, file->term)) {
+        require_newer_snapshot(node);
+        return MS_OK;
+    }
+    next.index = file->index;
+    next.term = file->term;
+    if (quarantine_store(node->options.config, &next, &cause) != MS_OK) {
+        ms_log_err(MS_LOG_ERROR, "cannot record the snapshot for the repair", &cause);
+        require_newer_snapshot(node);
+        return MS_OK;
+    }
+    /* This exit code counts as a crash, which makes the apids release the old state. */
+    return node_fail(node, MS_EXIT_INTERNAL,
+                     ms_err_set(err, MS_ECORRUPT, 0,
+                                "restarting to replace the diverged state with the leader's "
+                                "snapshot at index %" PRIu64,
+                                file->index));
+}
+
+/* ---- telling the other components ---- */
+
+/* Sends STATE_STATUS on a change, and repeats it for a raftd that may have restarted. */
+static void notify_raftd(struct store_node *node, raft_index wanted_index, struct ms_instant now)
+{
+    const struct ms_check *latest = &apply_state_check(node->parts.apply)->latest;
+    struct ms_state_status status = {.repair_index = wanted_index,
+                                     .is_quarantined = node->parts.quarantine.is_active};
+    struct node_repair *repair = &node->repair;
+    node_id diverged[MS_STATUS_MEMBERS_MAX];
+
+    for (size_t i = 0; i < latest->count; i++) {
+        if ((latest->members[i].flags & MS_CHECK_DIVERGED) != 0) {
+            diverged[status.diverged_count++] = latest->members[i].id;
+        }
+    }
+    if (memcmp(&status, &repair->sent, sizeof(status)) == 0 &&
+        ((status.is_quarantined == 0 && status.diverged_count == 0) ||
+         ms_clock_elapsed_ms(repair->sent_at, now) < node->options.config->heartbeat_interval_ms)) {
+        return;
+    }
+    if (applier_send(node->applier, MS_IPC_STATE_STATUS, &status, diverged,
+                     status.diverged_count * sizeof(diverged[0]))) {
+        repair->sent = status;
+        repair->sent_at = now;
+    }
+}
+
+static void enforce(struct store_node *node)
+{
+    const bool is_quarantined = node->parts.quarantine.is_active;
+
+    snapshot_outgoing_forbid(
+        node->out, is_quarantined || state_check_is_suspect(apply_state_check(node->parts.apply),
+                                                            node->options.config->id));
+    if (node->options.metrics != NULL) {
+        ms_metrics_set(node->options.metrics, MS_METRIC_STATE_QUARANTINED, is_quarantined);
+    }
+    if (is_quarantined) {
+        struct ms_err err;
+
+        node->api.halt = MS_OUTAGE_CORRUPT;
+        (void)checkpointer_pause(node->checkpointer);
+        (void)ms_err_set(&err, MS_EUNAVAILABLE, 0,
+                         "this member's state has diverged; take the backup from another member");
+        snapshot_requests_fail(&node->snapshot_requests, UINT64_MAX, &err);
+    }
+}
+
+int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_err *err)
+{
+    const struct quarantine *quarantine = &node->parts.quarantine;
+    struct node_repair *repair = &node->repair;
+    raft_index wanted_index = 0;
+    struct snapshot_file file;
+
+    enforce(node);
+    if (!quarantine->is_active || repair->thread.busy) {
+        /* There is no step to take. */
+    } else if (!quarantine->is_state_kept) {
+        start_keeping(node);
+    } else if (!snapshot_incoming_completed(node->in, &file) || file.index < repair->min_index) {
+        wanted_index = repair->min_index;
+    } else if (applier_meta(node->applier)->applied >= file.index) {
+        return restart_from(node, &file, err);
+    }
+    notify_raftd(node, wanted_index, now);
+    return MS_OK;
+}
+
+/* ---- lifecycle ---- */
+
+int node_repair_init(struct store_node *node, struct ms_err *err)
+{
+    if (node->parts.quarantine.is_active) {
+        ms_log_plain(MS_LOG_ERROR, "this member's state has diverged; it does not serve until it "
+                                   "has been rebuilt from the leader's snapshot");
+        require_newer_snapshot(node);
+    }
+    enforce(node);
+    return work_thread_init(&node->repair.thread, keep_state, &node->repair, err);
+}
+
+void node_repair_fini(struct store_node *node)
+{
+    work_thread_fini(&node->repair.thread);
+    if (node->repair.thread.busy) {
+        engine_snapshot_end(node->repair.engine, node->repair.snapshot);
+    }
+}

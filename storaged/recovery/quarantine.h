@@ -1,0 +1,77 @@
+/*
+ * Quarantine: the durable record that this member's state has diverged, and the steps of a repair.
+ *
+ * The record is a file in the node's directory, because the state itself cannot be trusted. Each
+ * step of a repair replaces the file atomically, and can be repeated after a crash:
+ *
+ *   1. The file is created. The member stops serving, and keeps its state for the operator.
+ *   2. The file names a snapshot from the leader that is complete, durable and covered by the log.
+ *   3. The next storaged discards the state and the older snapshots, and rebuilds the state from
+ *      that snapshot and the log.
+ *   4. The file is renamed to NODE_FILE_COPIED, which ends the quarantine.
+ *
+ * No step writes to the log, so the member keeps its entries, its term and its vote. The file is:
+ *
+ *   offset size (little-endian)
+ *        0    8  1 once the diverged state has been kept, otherwise 0
+ *        8    8  index of the snapshot to rebuild from, or 0
+ *       16    8  term of that snapshot
+ *       24    8  XXH3-64 of the preceding bytes
+ */
+#ifndef METASTORE_STORAGED_RECOVERY_QUARANTINE_H
+#define METASTORE_STORAGED_RECOVERY_QUARANTINE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "common/config/config.h"
+#include "common/err.h"
+#include "storaged/engine/engine.h"
+#include "storaged/log/store.h"
+
+struct quarantine {
+    bool is_active;
+    bool is_state_kept;
+    raft_index index; /* the snapshot to rebuild from; 0 if none has been received */
+    raft_term term;
+    bool is_copy; /* NODE_FILE_COPIED exists; see MS_CHECK_COPY */
+};
+
+/*
+ * Reads the quarantine from the node's directory. A corrupt file counts as a quarantine at its
+ * first step. Returns MS_EIO if the file exists but cannot be read.
+ */
+int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err);
+
+/* Durably creates or replaces the file. Returns MS_ENOSPC or MS_EIO on failure. */
+int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
+                     struct ms_err *err);
+
+/* Durably ends the quarantine, once the state is rebuilt. Returns MS_ENOSPC or MS_EIO. */
+int quarantine_end(const struct ms_config *config, struct quarantine *quarantine,
+                   struct ms_err *err);
+
+/* Durably records whether the state is an unconfirmed copy. Returns MS_ENOSPC or MS_EIO. */
+int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_err *err);
+
+/* Returns true if a state built from the snapshot at index and term can continue with the log. */
+bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
+
+/*
+ * Replaces the contents of NODE_DIR_DIVERGED, which keeps only the latest diverged state. A memory
+ * engine is written there as a snapshot file. For an on-disk engine the directory is only emptied,
+ * and quarantine_move_state() fills it later. May be called from any thread. Returns MS_EAGAIN if
+ * *cancel became true, MS_ENOSPC if the file would take space that the repair needs, or an error of
+ * the engine or the disk.
+ */
+int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
+                          struct engine_snapshot *snapshot, uint64_t state_bytes,
+                          const atomic_bool *cancel, struct ms_err *err);
+
+/*
+ * Moves the states of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier attempt has
+ * already filled that directory, deletes them instead. Returns MS_ENOSPC or MS_EIO on failure.
+ */
+int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
+
+#endif

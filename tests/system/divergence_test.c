@@ -1,0 +1,328 @@
+/*
+ * Flips a byte in the live state of a running member, and checks that the divergence is detected
+ * and repaired while the other members keep serving writes.
+ */
+#include <fcntl.h>
+#include <glob.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/support/admin.h"
+#include "tests/support/files.h"
+#include "tests/support/halt.h"
+#include "tests/support/http.h"
+#include "tests/system/cluster_fixture.h"
+
+CLUSTER_SUITE(divergence);
+
+#define MARKER       "a value that is about to be corrupted"
+#define LOG_DETECTED "this member's state differs from the majority's"
+#define LOG_REPAIRED "replaced the diverged state"
+#define PASSED       "metastore_state_checks_passed_total"
+#define LIST_ALARMS  "{\"action\":\"GET\"}"
+
+enum {
+    /* LMDB stores a value of this size in pages of its own, which later writes do not copy. */
+    VALUE_BYTES = 8192,
+    MAPPING_BYTES_MAX = 256 << 20, /* Larger mappings are a sanitizer's shadow memory. */
+};
+
+static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
+static const char *const on_rocksdb[] = {"--state-check-interval", "100", "--storage", "rocksdb",
+                                         NULL};
+static char value[VALUE_BYTES + 1];
+static struct http_response response;
+
+static struct node *node_at(size_t at)
+{
+    return &cluster.nodes[at].node;
+}
+
+static int request(size_t at, const char *method, const char *path, const char *body)
+{
+    const struct http_request sent = {.method = method,
+                                      .path = path,
+                                      .body = body,
+                                      .body_bytes = body != NULL ? strlen(body) : 0};
+    struct http_client *client = http_client_create(node_at(at)->url);
+    int status;
+
+    http_response_fini(&response);
+    status = http_send(client, &sent, &response);
+    http_client_destroy(client);
+    return status;
+}
+
+static uint64_t metric(size_t at, const char *name)
+{
+    char line[128];
+    const char *found;
+
+    (void)snprintf(line, sizeof(line), "\n%s ", name);
+    cr_assert_eq(request(at, "GET", "/metrics", NULL), 200);
+    found = strstr(response.body, line);
+    cr_assert_not_null(found, "no metric %s", name);
+    return strtoull(found + strlen(line), NULL, 10);
+}
+
+#define WAIT_FOR(condition)                                                                      \
+    for (const struct ms_instant began_ = ms_clock_now(); !(condition);                          \
+         wait_until(ms_clock_add_ms(ms_clock_now(), 1))) {                                       \
+        cr_assert_lt(ms_clock_elapsed_ms(began_, ms_clock_now()), NODE_DEADLINE_MS, "never: %s", \
+                     #condition);                                                                \
+    }
+
+static bool has_value(size_t at)
+{
+    return request(at, "GET", "/precious", NULL) == 200 && strcmp(response.body, value) == 0;
+}
+
+static bool lists_alarm(size_t at, bool wanted)
+{
+    return request(at, "POST", "/v3/maintenance/alarm", LIST_ALARMS) == 200 &&
+           (strstr(response.body, "CORRUPT") != NULL) == wanted;
+}
+
+/* Waits until no member counts as a copy, so that any two members are a clear majority. */
+static void wait_confirmed(void)
+{
+    for (size_t i = 0; i < NODES; i++) {
+        const uint64_t passed = metric(i, PASSED);
+        char path[FILES_PATH_BYTES];
+
+        files_path(path, sizeof(path), "%s/state-copied", node_at(i)->node_dir);
+        WAIT_FOR(metric(i, PASSED) > passed && !files_exist(path));
+    }
+}
+
+static void put_value(void)
+{
+    memset(value, 'v', VALUE_BYTES);
+    memcpy(value, MARKER, strlen(MARKER));
+    WAIT_FOR(request(0, "PUT", "/precious", value) / 100 == 2);
+    for (size_t i = 0; i < NODES; i++) {
+        WAIT_FOR(has_value(i));
+    }
+}
+
+/* Corrupts the byte after each marker in a part of a file. Returns the number of markers. */
+static size_t flip_range(int fd, off_t from, size_t len_bytes, char byte)
+{
+    char *bytes = malloc(len_bytes);
+    const ssize_t got = pread(fd, bytes, len_bytes, from);
+    size_t count = 0;
+
+    for (char *at = bytes;
+         got > 0 && (at = memmem(at, (size_t)(bytes + got - at), MARKER, strlen(MARKER))) != NULL;
+         count++) {
+        at += strlen(MARKER);
+        cr_assert_eq(pwrite(fd, &byte, 1, from + (at - bytes)), 1);
+    }
+    free(bytes);
+    return count;
+}
+
+static void flip_in_lmdb(size_t at, char byte)
+{
+    char pattern[FILES_PATH_BYTES];
+    glob_t found;
+    int fd;
+
+    files_path(pattern, sizeof(pattern), "%s/*/epoch-*/data.mdb", node_at(at)->memory_dir);
+    cr_assert_eq(glob(pattern, 0, NULL, &found), 0);
+    fd = open(found.gl_pathv[found.gl_pathc - 1], O_RDWR | O_CLOEXEC);
+    cr_assert_gt(flip_range(fd, 0, (size_t)lseek(fd, 0, SEEK_HOLE), byte), 0);
+    (void)close(fd);
+    globfree(&found);
+}
+
+/* Corrupts the value in RocksDB's memtable, where no checksum protects it. */
+static void flip_in_memtable(size_t at)
+{
+    const pid_t pid = cluster_worker(&cluster, at, "storaged");
+    char path[FILES_PATH_BYTES];
+    char line[1024];
+    size_t count = 0;
+    FILE *maps;
+    int fd;
+
+    files_path(path, sizeof(path), "/proc/%d/mem", (int)pid);
+    fd = open(path, O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        cluster_end();
+        cr_skip_test("the memory of another process is not accessible");
+    }
+    files_path(path, sizeof(path), "/proc/%d/maps", (int)pid);
+    maps = fopen(path, "re");
+    cr_assert_not_null(maps);
+    while (fgets(line, sizeof(line), maps) != NULL) {
+        char *end;
+        const uint64_t from = strtoull(line, &end, 16);
+        const uint64_t to = strtoull(end + 1, &end, 16);
+
+        if (strncmp(end, " rw-p", 5) == 0 && to - from <= MAPPING_BYTES_MAX) {
+            count += flip_range(fd, (off_t)from, to - from, 'X');
+        }
+    }
+    (void)fclose(maps);
+    (void)close(fd);
+    cr_assert_gt(count, 0);
+}
+
+static void flip(size_t at, const char *const *arguments)
+{
+    if (arguments == on_rocksdb) {
+        flip_in_memtable(at);
+    } else {
+        flip_in_lmdb(at, 'X');
+    }
+}
+
+static void assert_repaired(size_t at)
+{
+    char path[FILES_PATH_BYTES];
+    char names[2][256];
+
+    WAIT_FOR(node_log_has(node_at(at), LOG_REPAIRED));
+    WAIT_FOR(has_value(at));
+    wait_confirmed();
+    WAIT_FOR(lists_alarm(at, false));
+    files_path(path, sizeof(path), "%s/diverged-state", node_at(at)->node_dir);
+    cr_assert_eq(files_list(path, "", names, 2), 1, "the diverged state is kept");
+}
+
+static void skip_without_rocksdb(void)
+{
+#if !MS_ROCKSDB
+    cr_skip_test("built without RocksDB");
+#endif
+}
+
+static void finish(void)
+{
+    http_response_fini(&response);
+    cluster_end();
+}
+
+static void repair_leader_and_follower(const char *const *arguments)
+{
+    size_t first;
+    size_t second;
+
+    (void)cluster_begin(arguments);
+    put_value();
+    wait_confirmed();
+    first = cluster_state_wait_leader(&cluster);
+    flip(first, arguments);
+    assert_repaired(first);
+
+    second = next_of(first) != cluster_state_wait_leader(&cluster) ? next_of(first)
+                                                                   : next_of(next_of(first));
+    cr_assert_not(node_log_has(node_at(second), LOG_DETECTED));
+    flip(second, arguments);
+    assert_repaired(second);
+    cr_assert_not(node_log_has(node_at(NODES - first - second), LOG_DETECTED));
+    finish();
+}
+
+Test(divergence, leader_and_follower_are_repaired_with_the_memory_engine)
+{
+    repair_leader_and_follower(on_memory);
+}
+
+Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
+{
+    skip_without_rocksdb();
+    repair_leader_and_follower(on_rocksdb);
+}
+
+/* Only the last member begins checks, when it starts, so no check sees half of the corruption. */
+Test(divergence, nothing_is_overwritten_without_a_majority)
+{
+    static const char *const passive[] = {"--state-check-interval", "0", NULL};
+
+    (void)cluster_begin(passive);
+    put_value();
+    flip_in_lmdb(0, 'X');
+    flip_in_lmdb(1, 'Y');
+    node_stop(node_at(2));
+    cluster.node_arguments[2] = on_memory;
+    cluster_spawn(&cluster, 2);
+    cluster_wait_ready(&cluster, 2);
+    for (size_t i = 0; i < NODES; i++) {
+        WAIT_FOR(node_log_has(node_at(i), "there is no clear majority"));
+    }
+    WAIT_FOR(lists_alarm(0, true));
+    WAIT_FOR(request(2, "PUT", "/other", "x") == 500);
+    for (size_t i = 0; i < NODES; i++) {
+        cr_assert_not(node_log_has(node_at(i), LOG_DETECTED));
+    }
+
+    /* Once there is a majority, the next check lifts the alarm and repairs the other member. */
+    flip_in_lmdb(0, 'v');
+    (void)admin_kill_worker(node_at(2), "storaged", SIGKILL);
+    WAIT_FOR(node_log_has(node_at(1), LOG_REPAIRED));
+    WAIT_FOR(has_value(1));
+    finish();
+}
+
+static bool is_quarantined(const void *ctx)
+{
+    return access(ctx, F_OK) == 0;
+}
+
+Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
+{
+    const size_t at = next_of(cluster_begin(on_memory));
+    char path[FILES_PATH_BYTES];
+    struct halt halt;
+
+    put_value();
+    wait_confirmed();
+    files_path(path, sizeof(path), "%s/quarantine", node_at(at)->node_dir);
+    if (!halt_init(&halt, node_at(at)->pid, is_quarantined, path)) {
+        finish();
+        cr_skip_test("ptrace is not permitted");
+    }
+    flip_in_lmdb(at, 'X');
+    halt_wait(&halt);
+    cluster_kill(&cluster, at, true);
+    halt_fini(&halt);
+
+    /* The alarm of one member does not stop the others. */
+    WAIT_FOR(lists_alarm(next_of(at), true));
+    (void)wait_success_on_others(at, ms_clock_now());
+
+    /* Without a leader, the member cannot be repaired. */
+    cluster_signal_all(&cluster, next_of(at), SIGSTOP);
+    cluster_signal_all(&cluster, next_of(next_of(at)), SIGSTOP);
+    cluster_spawn(&cluster, at);
+    WAIT_FOR(request(at, "GET", "/readyz", NULL) == 503 &&
+             strstr(response.body, "differs") != NULL);
+    cr_assert_eq(request(at, "GET", "/precious", NULL), 503);
+    cr_assert_eq(request(at, "PUT", "/other", "x"), 503);
+    cr_assert_eq(request(at, "POST", "/v3/kv/range", "{\"key\":\"AA==\",\"serializable\":true}"),
+                 503);
+    cluster_signal_all(&cluster, next_of(at), SIGCONT);
+    cluster_signal_all(&cluster, next_of(next_of(at)), SIGCONT);
+    assert_repaired(at);
+    finish();
+}
+
+Test(divergence, hash_kv_reports_the_compact_revision)
+{
+    static const char hash_kv[] = "/v3/maintenance/hashkv";
+
+    cluster_init(&cluster, 1, 1, on_memory);
+    cluster_start_all(&cluster);
+    cr_assert_eq(request(0, "PUT", "/key", "x") / 100, 2);
+    cr_assert_eq(request(0, "POST", hash_kv, "{}"), 200);
+    cr_assert_not_null(strstr(response.body, "\"compact_revision\":\"-1\""), "%s", response.body);
+    cr_assert_eq(request(0, "POST", "/v3/kv/compaction", "{\"revision\":2}"), 200);
+    WAIT_FOR(request(0, "POST", hash_kv, "{}") == 200 &&
+             strstr(response.body, "\"compact_revision\":\"2\"") != NULL);
+    http_response_fini(&response);
+    node_stop(node_at(0));
+    cluster_fini(&cluster, true);
+}
