@@ -167,7 +167,8 @@ static void expect_rejection_after(enum wal_record_type record, enum failure fai
 {
     interrupt_repair(record, failure);
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 1);
-    cr_assert(node_log_has(&node, "\"cannot start\" error=\"log segment " OLD_SEGMENT ", offset"));
+    cr_assert(node_log_has(&node, "\"cannot start storaged\" error=\"log segment " OLD_SEGMENT
+                                  ", offset"));
     flip_bits();
     start_node();
     expect_all_keys();
