@@ -31,6 +31,16 @@ static size_t find(const struct disk_pressure *disk, node_id id)
     return pos;
 }
 
+bool disk_pressure_has_full_peer(const struct disk_pressure *disk)
+{
+    for (size_t i = 0; i < disk->count; i++) {
+        if (disk->low_peers[i].level == MS_LOG_SPACE_FULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *disk, node_id peer)
 {
     const size_t pos = find(disk, peer);

@@ -78,6 +78,9 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
 /* Returns the local disk space level, which is MS_LOG_SPACE_FULL while the node drops appends. */
 enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *disk);
 
+/* Returns true if any peer has reported that it is out of disk space. */
+bool disk_pressure_has_full_peer(const struct disk_pressure *disk);
+
 /* Returns the disk space level that a peer last reported. */
 enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *disk, node_id peer);
 

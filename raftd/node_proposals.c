@@ -48,8 +48,9 @@ int raftd_node_handle_internal_proposal(struct raftd_node *node,
     rc = cluster_version_check_command(&node->version, command, message->payload_bytes, node->now);
     memcpy(&proposal, message->body, sizeof(proposal));
     /* A diverged state must not decide which leases expire or which history is compacted. */
-    if (rc == MS_OK && (proposal.from_any_member != 0 || (node->basic.state == RAFT_STATE_LEADER &&
-                                                          !node->transfer.is_quarantined))) {
+    if (rc == MS_OK && (proposal.from_any_member != 0 ||
+                        ((node->basic.state == RAFT_STATE_LEADER || proposal.may_forward != 0) &&
+                         !node->transfer.is_quarantined))) {
         propose_internal(node, command, message->payload_bytes);
     }
     return rc == MS_ECORRUPT ? MS_EPROTO : MS_OK;

@@ -47,19 +47,12 @@ static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share,
     return max(bytes / share, bytes_min);
 }
 
-static uint64_t history_bytes_max(const struct disk_budget *budget)
-{
-    return budget->options.config->history == 0
-               ? UINT64_MAX
-               : share_of_state(budget, DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES);
-}
-
-/* Returns the growth of live keys and values since startup, modulo 2^64. History is excluded. */
-static uint64_t live_bytes(const struct disk_budget *budget)
+/* Returns the growth of the keys and their retained history since startup, modulo 2^64. */
+static uint64_t kept_bytes(const struct disk_budget *budget)
 {
     const struct history_size *history_size = applier_history_size(budget->options.applier);
 
-    return history_size->stored_bytes - history_size_replaced_bytes(history_size);
+    return history_size->stored_bytes - history_size->dropped_bytes;
 }
 
 /* ---- reclaimable space in an on-disk engine ---- */
@@ -176,6 +169,11 @@ static void measure_log(struct disk_budget *budget)
                                                           : budget->applied_at_newest;
 
         growth->bytes = max(growth->bytes, growth->measured_at_bytes - before);
+        if (budget->pending.file.index == 0) {
+            budget->disk_bytes = snapshot_files_free_bytes(budget->options.files) +
+                                 budget->newest.size_bytes +
+                                 log_store_disk_bytes(budget->options.store, 0);
+        }
     }
     budget->reserve_bytes = reserve_bytes(budget);
     log_store_reserve(budget->options.store, budget->reserve_bytes);
@@ -217,9 +215,10 @@ void disk_budget_init(struct disk_budget *budget, const struct disk_budget_optio
     if (!is_on_disk(budget)) {
         budget->newest = *newest;
     }
+    budget->history_in_newest = applier_history_size(options->applier)->bytes;
     budget->net_growth_peak = net_growth_bytes(budget);
     budget->applied_at_newest = applier_bytes(options->applier);
-    budget->live_at_newest = live_bytes(budget);
+    budget->kept_at_newest = kept_bytes(budget);
     budget->dropped_at_finished_compaction = budget->dropped_at_compaction;
     budget->needed_bytes = used_bytes(budget);
     update_growth_limit(budget);
@@ -249,7 +248,7 @@ bool disk_budget_log_is_long(const struct disk_budget *budget)
 
 bool disk_budget_log_is_overdue(const struct disk_budget *budget)
 {
-    const int64_t grown = (int64_t)(live_bytes(budget) - budget->live_at_newest);
+    const int64_t grown = (int64_t)(kept_bytes(budget) - budget->kept_at_newest);
     uint64_t bytes = budget->growth.bytes;
     uint64_t due = budget->growth_max;
 
@@ -266,7 +265,7 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         /* a snapshot being sent to a follower delays log compaction */
         due = max(due, budget->needed_bytes);
     } else if (grown > 0) {
-        /* a workload that only adds keys never stalls */
+        /* a workload that only adds keys or retained history never stalls */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
     return bytes >= due * DISK_BUDGET_OVERDUE_FACTOR;
@@ -294,9 +293,10 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
                            bytes),
         .net_growth = net_growth_bytes(budget),
         .log_bytes = budget->growth.bytes,
-        .live_bytes = live_bytes(budget),
+        .kept_bytes = kept_bytes(budget),
+        .history_bytes = applier_history_size(budget->options.applier)->bytes,
         .excess_bytes = sub_saturating(applier_history_size(budget->options.applier)->bytes,
-                                       history_bytes_max(budget)),
+                                       disk_budget_history_bytes_max(budget)),
         .applied_bytes = applier_bytes(budget->options.applier),
     };
     measure_from(budget, meta->applied, unapplied_bytes);
@@ -310,7 +310,8 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->newest = *file;
         budget->net_growth_at_newest = budget->pending.net_growth;
         budget->applied_at_newest = budget->pending.applied_bytes;
-        budget->live_at_newest = budget->pending.live_bytes;
+        budget->kept_at_newest = budget->pending.kept_bytes;
+        budget->history_in_newest = budget->pending.history_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
         budget->pending.log_bytes = 0; /* the log thread compacts the log before its next append */
         budget->newest_content_known = true;
@@ -427,12 +428,54 @@ void disk_budget_compaction_started(struct disk_budget *budget)
     budget->dropped_at_compaction = applier_history_size(budget->options.applier)->dropped_bytes;
 }
 
-uint64_t disk_budget_history_compact_revision(const struct disk_budget *budget)
-{
-    const struct history_size *history_size = applier_history_size(budget->options.applier);
-    uint64_t bytes_max = history_bytes_max(budget);
+/* ---- history ---- */
 
-    return history_size->bytes > bytes_max
-               ? history_size_compaction_target(history_size, bytes_max / 2)
-               : 0;
+/*
+ * Returns how much history the disk allows with the memory engine. The disk must hold two snapshots
+ * and a log that grows with them, so history gets only a share of what the keys leave free.
+ */
+static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
+{
+    const uint64_t keys_bytes =
+        sub_saturating(budget->newest.size_bytes, budget->history_in_newest);
+
+    return sub_saturating(budget->disk_bytes / 2, keys_bytes) / DISK_BUDGET_HISTORY_SHARE;
+}
+
+uint64_t disk_budget_history_bytes_max(const struct disk_budget *budget)
+{
+    const struct ms_config *config = budget->options.config;
+    struct engine_stats stats;
+
+    if (config->history == 0) {
+        return UINT64_MAX;
+    }
+    if (config->history_max_bytes != 0) {
+        return config->history_max_bytes;
+    }
+    engine_stats(budget->options.engine, &stats);
+    return min(max(stats.limit_bytes / DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES_MIN),
+               DISK_BUDGET_HISTORY_BYTES);
+}
+
+uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
+{
+    const struct applier *applier = budget->options.applier;
+    uint64_t available = is_on_disk(budget) ? UINT64_MAX : history_bytes_on_disk(budget);
+    struct engine_stats stats;
+    uint64_t excess;
+
+    engine_stats(budget->options.engine, &stats);
+    excess = sub_saturating(stats.used_bytes, engine_nearly_full_bytes(stats.limit_bytes));
+    if (is_on_disk(budget)) {
+        excess = sub_saturating(excess, applier_history_size(applier)->dropped_bytes -
+                                            budget->dropped_at_finished_compaction);
+    }
+    /* Until physical compaction is done, the engine's size includes history that is already gone.
+     */
+    if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
+        available = min(available, sub_saturating(applier_history_size(applier)->bytes, excess));
+    }
+    return min(disk_budget_history_bytes_max(budget),
+               max(available, DISK_BUDGET_HISTORY_BYTES_MIN));
 }

@@ -1,9 +1,10 @@
 /*
  * Disk budget: divides disk space between the Raft log, snapshots and MVCC history.
  *
- * Each limit is proportional to the size of the state and is capped by the free disk space. Space
- * for the next snapshot is always reserved, because the log can be compacted only after a snapshot
- * has been written. This module only computes the limits. The checkpointer acts on them.
+ * The limits on the log are proportional to the size of the state, and all limits are capped by the
+ * free disk space. Space for the next snapshot is always reserved, because the log can be compacted
+ * only after a snapshot has been written. This module only computes the limits. The checkpointer
+ * acts on them.
  */
 #ifndef METASTORE_STORAGED_DISK_BUDGET_H
 #define METASTORE_STORAGED_DISK_BUDGET_H
@@ -34,12 +35,13 @@
 #define DISK_BUDGET_CATCH_UP_SHARE 4
 #define DISK_BUDGET_CATCH_UP_BYTES (UINT64_C(16) << 20)
 /*
- * Limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the state size, or
- * DISK_BUDGET_HISTORY_BYTES if that is larger. History over the limit is compacted to half the
- * limit, to avoid constant compaction.
+ * Default limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the space that the engine may use,
+ * but at most DISK_BUDGET_HISTORY_BYTES. Until the node is full, a shortage of space never lowers
+ * the limit below DISK_BUDGET_HISTORY_BYTES_MIN.
  */
-#define DISK_BUDGET_HISTORY_SHARE 4
-#define DISK_BUDGET_HISTORY_BYTES (UINT64_C(16) << 20)
+#define DISK_BUDGET_HISTORY_SHARE     4
+#define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
+#define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
  * Extra space reserved for entries that the log still accepts while it is low on disk space:
  * proposals in flight and, on a follower, entries from the leader. These entries enlarge the next
@@ -102,7 +104,8 @@ struct disk_budget_pending_snapshot {
     uint64_t net_growth;
     uint64_t applied_bytes; /* applier_bytes() when the snapshot started */
     uint64_t log_bytes;     /* log growth when the snapshot started */
-    uint64_t live_bytes;    /* growth of live keys and values when the snapshot started */
+    uint64_t kept_bytes;    /* growth of keys and history when the snapshot started */
+    uint64_t history_bytes; /* history in the snapshot */
     uint64_t excess_bytes;  /* history in the snapshot that exceeds the history limit */
 };
 
@@ -114,12 +117,15 @@ struct disk_budget {
     uint64_t net_growth_at_newest; /* net growth of the state when the newest snapshot started */
     /* applier_bytes() when the newest snapshot started, or at initialization */
     uint64_t applied_at_newest;
-    uint64_t live_at_newest; /* growth of live keys and values when the newest snapshot started */
+    uint64_t kept_at_newest;    /* growth of keys and history when the newest snapshot started */
+    uint64_t history_in_newest; /* bytes of history in the newest snapshot */
     /* Bytes of history in the newest snapshot that exceed the history limit. */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
     /* Log growth, in bytes, at which a snapshot or flush is due. */
     uint64_t growth_max;
+    /* Memory engine only: free disk space plus the size of the log and the newest snapshot. */
+    uint64_t disk_bytes;
     struct disk_budget_pending_snapshot pending;
     uint64_t reserve_bytes; /* value last passed to log_store_reserve() */
     /*
@@ -226,10 +232,10 @@ void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 
-/*
- * Returns the revision to which oversized history should be compacted, or 0 if history is within
- * its limit.
- */
-uint64_t disk_budget_history_compact_revision(const struct disk_budget *budget);
+/* Returns the limit on the size of the history: --history-max-bytes, or its default. */
+uint64_t disk_budget_history_bytes_max(const struct disk_budget *budget);
+
+/* Returns the limit on the size of the history, lowered if the node is nearly out of space. */
+uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget);
 
 #endif

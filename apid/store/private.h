@@ -5,6 +5,7 @@
  *   links.c        messages from raftd and storaged, and their restarts
  *   proposals.c    proposes commands, and resends those that may have been lost
  *   reads.c        decides when and where each read runs
+ *   holds.c        publishes the oldest revision that readers need
  *   view.c         reads the memory engine directly
  *   remote.c       reads through storaged
  *   members.c      membership changes
@@ -34,6 +35,24 @@ struct worker_link {
     struct ms_instant silent_since;
 };
 
+/* Time for which a page of a range keeps its revision from being compacted automatically. */
+#define HOLDS_PAGE_SECONDS 10
+
+/* The oldest revision of the pages that were read within one second. */
+struct page_hold {
+    uint64_t until_second;
+    uint64_t revision;
+};
+
+/* The oldest revisions that readers need. UINT64_MAX means that none is needed. */
+struct holds {
+    struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
+    struct ms_queue pending;      /* pending reads that may take several steps */
+    uint64_t reads;               /* lower bound on the revisions in `pages` and `pending` */
+    struct ms_instant refresh_at; /* time at which `reads` is computed again */
+    uint64_t watches;
+};
+
 struct store {
     struct store_options options;
     struct worker_link raftd;
@@ -58,6 +77,7 @@ struct store {
 
     struct barrier barrier;
     struct view view;
+    struct holds holds;
     size_t iteration_bytes; /* bytes read from the memory engine in this event loop iteration */
 
     struct inflight remote;      /* reads sent to storaged */
@@ -219,6 +239,23 @@ void reads_pump(struct store *store);
 
 /* Closes the memory engine view. Long reads in progress restart when the store is reopened. */
 void reads_close_view(struct store *store);
+
+/* ---- holds.c ---- */
+
+/* Initializes the holds, and releases the hold of the previous apid. */
+void holds_init(struct store *store);
+
+/* Holds the revision of a new read if the client may ask for another page. */
+void holds_on_read(struct store *store, const struct store_read_request *req);
+
+/* Holds the revision of a read that has become pending, until holds_remove_pending(). */
+void holds_add_pending(struct store *store, struct store_read_request *req);
+
+/* Releases the hold of a pending read, if it has one. */
+void holds_remove_pending(struct store_read_request *req);
+
+/* Expires holds and publishes the lowest. Call it once per event loop iteration. */
+void holds_pump(struct store *store, struct ms_instant now);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 

@@ -157,6 +157,7 @@ static void detach(struct store_call *call)
     if (ms_queue_is_linked(&req->gate.node)) {
         barrier_remove(&req->gate);
     }
+    holds_remove_pending(req);
     end_steps(call->store, req);
     remote_detach(call->store, req);
 }
@@ -182,6 +183,7 @@ static bool try_read_now(struct store *store, const struct store_read_request *r
         call_reject_halted(&req->call);
         return true;
     }
+    holds_on_read(store, req);
     *gate = check(store, req, index);
     if (*gate != BARRIER_NOW || !is_for_view(store, req)) {
         return false;
@@ -220,6 +222,7 @@ void store_read(struct store *store, struct store_read_request *req)
     if (try_read_now(store, req, &wait, &index) || !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
     }
+    holds_add_pending(store, req);
     req->gate.serializable = req->serializable;
     if (req->history != NULL) {
         req->gate.from = req->history->index != 0 ? req->history->index : 1;
@@ -294,6 +297,7 @@ static void port_serve(void *ctx, struct barrier_read *gate)
     }
     call_unlink(&req->call);
     if (!read_view(store, req) && call_begin(store, &req->call, &reads_kind, 0)) {
+        holds_add_pending(store, req);
         begin_steps(store, req);
     }
 }

@@ -21,6 +21,7 @@ void store_pump(struct store *store, struct ms_instant now)
     backups_send(store);
     reads_pump(store);
     lease_times_send(store, now);
+    holds_pump(store, now);
     ms_link_flush(&store->raftd.link);
     ms_link_flush(&store->storaged.link);
     ms_metrics_set(metrics, MS_METRIC_API_INFLIGHT, store->deadlines.count);
@@ -35,13 +36,16 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     uint64_t left_ns;
     uint64_t left_ms;
 
-    if (first == NULL) {
+    if (first == NULL && store->holds.reads == UINT64_MAX) {
         return -1;
     }
     if (store->view.scheduler.count > 0) {
         return 0;
     }
-    due.ns = first->key;
+    due.ns = first != NULL ? first->key : UINT64_MAX;
+    if (store->holds.reads != UINT64_MAX && store->holds.refresh_at.ns < due.ns) {
+        due = store->holds.refresh_at;
+    }
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
     }
@@ -80,6 +84,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_queue_init(&store->backups_unsent);
     ms_queue_init(&store->backups_sent);
     reads_init(store);
+    holds_init(store);
     if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||
         inflight_init(&store->lease_times, STORE_CALLS_MAX) != MS_OK ||

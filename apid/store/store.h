@@ -167,6 +167,8 @@ struct store_read_request {
     struct barrier_read gate;
     struct inflight_op inflight;
     struct store_steps *steps;
+    struct ms_queue_node hold_node;
+    uint64_t held_revision; /* valid while hold_node is linked */
 };
 
 /* Starts a read. The done callback may run before this function returns. */
@@ -196,6 +198,12 @@ struct store_lease_time {
 
 /* Asks the leader for the remaining time of a lease, which is returned in result.remaining_ms. */
 void store_read_lease_time(struct store *store, struct store_lease_time *query);
+
+/*
+ * Sets the oldest revision that the watches need, or UINT64_MAX if they need none. After the next
+ * store_pump(), automatic compaction keeps that revision readable unless space runs out.
+ */
+void store_hold_for_watches(struct store *store, uint64_t revision);
 
 /* ---- members ----------------------------------------------------------------------------------*/
 
@@ -321,7 +329,7 @@ void store_receive(struct store *store);
  */
 void store_pump(struct store *store, struct ms_instant now);
 
-/* Returns the milliseconds until store_pump() next has work to do, or -1 if no call is pending. */
+/* Returns the milliseconds until store_pump() next has work to do, or -1 if it has none. */
 int store_next_due_ms(const struct store *store, struct ms_instant now);
 
 /* Health of the store and of the sibling workers. */

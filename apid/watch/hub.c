@@ -124,7 +124,8 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
     if (watch->is_unsynced || revision < watch->from || watch_ignores(watch, dispatch->event)) {
         return;
     }
-    if (!can_queue_event(watch, dispatch->event)) {
+    /* If the previous value is gone, the history read reports the compaction to the watch. */
+    if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
     } else if (!add_event(dispatch, watch)) {
         stream_fail(watch->stream);
@@ -345,6 +346,7 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
     if (!is_needed(hub)) {
         if (hub->is_ready || hub->is_reading) {
             go_idle(hub);
+            hold_update(hub, now);
         }
         return;
     }
@@ -355,6 +357,7 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
     unsynced_pump(hub, now);
     notify_waiting(hub);
     streams_pump(hub, now);
+    hold_update(hub, now);
 }
 
 void watch_send(struct watch_hub *hub)
@@ -388,6 +391,9 @@ int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
     if ((!hub->is_reading || unsynced_has_work(hub)) && hub->retry_at.ns < due.ns) {
         due = hub->retry_at;
     }
+    if (hub->unsynced_hold != UINT64_MAX && hub->hold_scan_at.ns < due.ns) {
+        due = hub->hold_scan_at;
+    }
     if (due.ns <= now.ns || (hub->is_ready && !ms_queue_is_empty(&hub->waiting))) {
         return 0;
     }
@@ -411,6 +417,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the watch hub");
     }
     hub->options = *options;
+    hub->unsynced_hold = UINT64_MAX;
     ms_queue_init(&hub->open);
     ms_queue_init(&hub->ready);
     ms_queue_init(&hub->waiting);

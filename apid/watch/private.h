@@ -4,6 +4,7 @@
  *   hub.c       reads new events once and dispatches them to the matching watches
  *   streams.c   stream life cycle and progress notifications
  *   unsynced.c  replays history to unsynced watches, one page at a time
+ *   hold.c      the oldest revision that the watches need
  *   messages.c  ordered queue of outgoing messages
  *   watches.c   allocation of watches, and their lookup tables
  *
@@ -40,6 +41,9 @@
 
 /* Number of unsynced watches that can read history concurrently. */
 #define READERS 8
+
+/* A stream whose client reads nothing for this long no longer holds back history compaction. */
+#define HOLD_STALL_MS 30000
 
 /* Memory limit for all watches. A million watches on short keys use about a tenth of it. */
 #define WATCHES_BYTES_MAX ((size_t)2 << 30)
@@ -125,6 +129,7 @@ struct reader {
     /* Number of leading events in `message` that belong to complete revisions. */
     size_t complete_count;
     uint64_t last_revision; /* Revision of the last event read, which may be incomplete. */
+    uint64_t bare_revision; /* First revision read that lacked a previous value, or 0. */
     bool sent_fragment;     /* True if a fragment of last_revision has already been queued. */
 };
 
@@ -155,6 +160,9 @@ struct watch_hub {
     struct reader readers[READERS];
     struct ms_queue unsynced;   /* Unsynced watches waiting for a reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
+    /* Lower bound on the revisions that unsynced watches need, or UINT64_MAX. */
+    uint64_t unsynced_hold;
+    struct ms_instant hold_scan_at; /* Time at which unsynced_hold is computed again. */
 
     /* Streams for each progress interval, ordered by progress_due. */
     struct ms_queue streams[WATCH_INTERVAL_COUNT];
@@ -234,6 +242,14 @@ void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
 /* Returns true if unsynced_pump() could start a read. */
 bool unsynced_has_work(const struct watch_hub *hub);
 
+/* ---- hold.c ---- */
+
+/* Holds the history of a watch that has just become unsynced. */
+void hold_on_unsynced(struct watch *watch);
+
+/* Passes the oldest revision that the watches need to the store. */
+void hold_update(struct watch_hub *hub, struct ms_instant now);
+
 /* ---- messages.c ------------------------------------------------------------------------------ */
 
 /* Returns the total size of an event's keys and values. */
@@ -304,5 +320,8 @@ struct watch *watches_find(const struct watch_stream *stream, int64_t id);
 
 /* Returns true if the watch's filters exclude the event. */
 bool watch_ignores(const struct watch *watch, const struct ms_event *event);
+
+/* Returns true if the watch wants the event's previous value, but the event does not have it. */
+bool watch_lacks_prev(const struct watch *watch, const struct ms_event *event);
 
 #endif

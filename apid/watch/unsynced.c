@@ -61,6 +61,7 @@ void unsynced_add(struct watch *watch, uint64_t from)
     watch->is_unsynced = true;
     watch->stream->unsynced_count++;
     watch->stream->hub->unsynced_count++;
+    hold_on_unsynced(watch);
     enqueue(unsynced);
 }
 
@@ -99,6 +100,9 @@ void unsynced_remove(struct watch *watch)
 
 void watch_stream_drained(struct watch_stream *stream)
 {
+    if (stream->unsynced_count > 0) {
+        stream->progressed_at = ms_clock_now();
+    }
     ms_queue_append_all(&stream->hub->unsynced, &stream->parked);
 }
 
@@ -128,6 +132,9 @@ static int collect_event(void *ctx, const struct ms_event *event)
     }
     if (watch_ignores(reader->unsynced->watch, event)) {
         return MS_OK;
+    }
+    if (reader->bare_revision == 0 && watch_lacks_prev(reader->unsynced->watch, event)) {
+        reader->bare_revision = event->kv.mod_revision;
     }
     copy = event_create(event);
     rc = copy != NULL ? message_add(reader->message, copy) : MS_ENOMEM;
@@ -240,6 +247,11 @@ static void on_page(void *ctx, const struct store_result *result)
         on_compacted(reader, page->compact_revision);
         return;
     }
+    /* Events at the compact revision are readable, but their previous values are not. */
+    if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
+        on_compacted(reader, page->compact_revision + 1);
+        return;
+    }
     reader->history.request.from = page->next;
     if (page->more) {
         on_more(reader, page);
@@ -278,6 +290,7 @@ static bool assign_reader(struct reader *reader, struct unsynced *unsynced)
     unsynced->reader = reader;
     reader->complete_count = 0;
     reader->last_revision = 0;
+    reader->bare_revision = 0;
     reader->sent_fragment = false;
     reader->history = (struct store_history){
         .request = {.range = watch_range(watch),

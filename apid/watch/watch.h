@@ -115,6 +115,8 @@ struct watch_stream {
     /* The stream's messages that are being built or are ready to send. */
     struct ms_queue messages;
     size_t queued_bytes; /* Total size of the messages not yet passed to the front end. */
+    struct ms_instant progressed_at; /* When the client was last known to be reading. */
+    size_t backlog_at_scan_bytes;    /* The backlog when progress was last checked. */
     int64_t next_id;
     bool has_failed;
 };

@@ -146,3 +146,9 @@ bool watch_ignores(const struct watch *watch, const struct ms_event *event)
 {
     return (watch->flags & (event->deleted ? WATCH_NO_DELETES : WATCH_NO_PUTS)) != 0;
 }
+
+bool watch_lacks_prev(const struct watch *watch, const struct ms_event *event)
+{
+    return (watch->flags & WATCH_PREV_KV) != 0 && !event->has_prev &&
+           (event->deleted || event->kv.create_revision != event->kv.mod_revision);
+}

@@ -381,7 +381,8 @@ struct ms_log_compacted {
  */
 struct ms_internal_proposal {
     /* 1 for a state check, which a follower forwards and a quarantined member may propose */
-    uint64_t from_any_member;
+    uint32_t from_any_member;
+    uint32_t may_forward; /* 1 if a follower forwards the command, unless it is quarantined */
 };
 
 /*

@@ -51,7 +51,7 @@ int memory_space_init(struct memory_space *space, MDB_env *env, uint64_t limit_b
  */
 int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct ms_err *err);
 
-/* Updates the usage after a commit. This is cheap while the file is smaller than the limit. */
+/* Updates the usage after a commit. This is cheap while the file is well below the limit. */
 void memory_space_committed(struct memory_space *space);
 
 /*

@@ -58,6 +58,8 @@ static const char *arguments[] = {"--read-mode",
                                   "500",
                                   "--history",
                                   "1000",
+                                  "--history-retention",
+                                  "0",
                                   "--log-level",
                                   "info",
                                   NULL};

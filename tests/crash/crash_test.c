@@ -471,7 +471,7 @@ static bool run(unsigned seconds, uint64_t seed)
 
     node_init(&node);
     node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
-               "--history", "2000", "--log-level", "warn", NULL);
+               "--history", "2000", "--history-retention", "0", "--log-level", "warn", NULL);
     enforced = !is_sanitized();
     if (!enforced) {
         (void)printf("SKIP: recovery times are not checked under a sanitizer\n");

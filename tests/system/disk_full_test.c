@@ -329,7 +329,7 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
         cr_skip("needs root and mount namespaces");
     }
     cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
-    node_start(&node, "--request-timeout", "1000", NULL);
+    node_start(&node, "--request-timeout", "1000", "--history-max-bytes", "4M", NULL);
     /*
      * Take one snapshot, so that the snapshot thread lowers its priority and freeze_background()
      * can find it.
@@ -464,7 +464,7 @@ Test(disk_full, deleted_data_is_reclaimed_from_disk)
     if (!mount_disk(LARGE_DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
-    node_start(&node, NULL);
+    node_start(&node, "--history-max-bytes", "16M", NULL);
     for (int i = 0; i < DELETED_VALUES; i++) {
         char key[32];
         const struct http_request put = {

@@ -164,8 +164,8 @@ Test(recovery, history_is_compacted_automatically)
 {
     const char *line = NULL;
 
-    node_start(&node, "--history", "100", NULL);
-    for (int i = 0; i < 20 && line == NULL; i++) {
+    node_start(&node, "--history", "100", "--history-retention", "0", NULL);
+    while (line == NULL) { /* The test's timeout bounds the loop. */
         put_numbers(0, 50);
         ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
         line = strstr(response.body, "\nmetastore_store_compact_revision ");
@@ -174,7 +174,6 @@ Test(recovery, history_is_compacted_automatically)
             line = NULL;
         }
     }
-    cr_assert_not_null(line, "1000 revisions, a history of 100, and no compaction");
     assert_numbers(0, 50);
     node_finish(&node);
 }

@@ -446,7 +446,7 @@ Test(rest, old_revisions_are_readable_until_compacted)
 {
     json_t *json;
 
-    node_start(&node, "--history", "10", NULL);
+    node_start(&node, "--history", "10", "--history-retention", "0", NULL);
     ASSERT_STATUS(http_put(client, "/k", "1", &response), 204);
     ASSERT_STATUS(http_put(client, "/k", "2", &response), 204);
     ASSERT_STATUS(http_delete(client, "/k", &response), 204);

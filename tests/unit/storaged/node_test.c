@@ -329,6 +329,7 @@ Test(node, long_history_triggers_a_compaction_proposal)
 
     fixture_init(&f);
     f.config.history = 10;
+    ms_status_page_write(f.page, &(struct ms_raft_status){.role = MS_RAFT_LEADER}, true);
     fixture_connect_raftd(&f, &log, &apply);
     fixture_connect_apid(&f, &opened);
     for (uint64_t i = 1; i < 12; i++) {

@@ -509,3 +509,39 @@ Test(remote, response_of_the_wrong_type_is_rejected)
     cr_assert_not(remote_on_value(fixture.apid.store, &value, NULL, 0));
     (void)close(fd);
 }
+
+static void never_done(void *ctx, const struct store_result *result)
+{
+    (void)ctx;
+    cr_assert_fail("the read ended with status %d", result->status);
+}
+
+static uint64_t published_hold(void)
+{
+    struct store *store = fixture.apid.store;
+
+    store->holds.refresh_at.ns = 0;
+    store_pump(store, ms_clock_now());
+    return ms_metrics_own_history_hold(store->options.metrics);
+}
+
+Test(remote, a_pending_read_holds_the_oldest_revision_that_it_names)
+{
+    const struct ms_op range = {.kind = MS_OP_RANGE,
+                                .range = {.key = (const uint8_t *)"a",
+                                          .key_bytes = 1,
+                                          .end = (const uint8_t *)"b",
+                                          .end_bytes = 1},
+                                .get = {.revision = 7}};
+    const struct ms_op txn = {.kind = MS_OP_TXN, .txn = {.failure = {.ops = &range, .count = 1}}};
+    struct store_read_request read = {.call = {.done = never_done, .deadline = {.ns = UINT64_MAX}},
+                                      .op = &txn};
+
+    start(5000);
+    ms_metrics_set(ms_metrics_slot(fixture.metrics_page, MS_ROLE_STORAGED, 0),
+                   MS_METRIC_STORE_REVISION, 100);
+    store_read(fixture.apid.store, &read);
+    cr_assert_eq(published_hold(), 7);
+    store_cancel(&read.call);
+    cr_assert_eq(published_hold(), UINT64_MAX);
+}

@@ -112,7 +112,10 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     struct tracked *tracked = find_tracked(ctx, id);
 
     message_count++;
-    cr_assert_eq(compact_revision, fake.compact_revision);
+    /* The events at the compact revision have lost their previous values. */
+    cr_assert_eq(compact_revision,
+                 fake.compact_revision + (tracked->from == fake.compact_revision &&
+                                          (tracked->flags & WATCH_PREV_KV) != 0));
     tracked->client = NULL;
     tracked->compacted = compact_revision;
 }
@@ -280,6 +283,55 @@ Test(hub, compacted_history_ends_a_watch)
     cr_assert_eq(watches[1].compacted, 0);
     cr_assert_null(next_of(&watches[1]));
     disconnect(&clients[0]);
+}
+
+Test(hub, an_event_is_never_sent_without_its_previous_value)
+{
+    begin();
+    fake_put(&fake, "a", "1");
+    settle();
+    watch(&watches[0], &clients[0], "a", "", 0, WATCH_PREV_KV);
+    watch(&watches[1], &clients[0], "a", "", 0, 0);
+    watch(&watches[2], &clients[0], "b", "", 0, WATCH_PREV_KV);
+    settle();
+    fake_put(&fake, "a", "2");
+    fake.compact_revision = fake.revision;
+    settle();
+    watch(&watches[3], &clients[0], "a", "", fake.revision, WATCH_PREV_KV);
+    settle();
+    cr_assert_eq(watches[0].compacted, fake.revision + 1);
+    cr_assert_eq(watches[3].compacted, fake.revision + 1);
+    cr_assert_null(next_of(&watches[1]));
+    cr_assert_eq(watches[1].compacted + watches[2].compacted, 0, "these watches lost nothing");
+    disconnect(&clients[0]);
+}
+
+static uint64_t published_hold(void)
+{
+    fixture.apid.watches->hold_scan_at.ns = 0;
+    settle();
+    return ms_metrics_own_history_hold(fixture.apid.watches->options.metrics);
+}
+
+Test(hub, a_watch_holds_history_while_its_client_reads)
+{
+    begin();
+    for (int i = 0; i < 10; i++) {
+        fake_put(&fake, "a", "1");
+    }
+    cr_assert_eq(published_hold(), UINT64_MAX);
+    clients[0].unsent = STREAM_BYTES_MAX + 1;
+    watch(&watches[0], &clients[0], "a", "", 5, 0);
+    cr_assert_eq(published_hold(), 4);
+    clients[0].stream.progressed_at.ns = ms_clock_now().ns - HOLD_STALL_MS * MS_CLOCK_NS_PER_MS;
+    cr_assert_eq(published_hold(), fake.revision, "a client that does not read holds nothing");
+    clients[0].unsent--;
+    cr_assert_eq(published_hold(), 4);
+    clients[0].unsent = 0;
+    watch_stream_drained(&clients[0].stream);
+    cr_assert_eq(published_hold(), fake.revision);
+    disconnect(&clients[0]);
+    cr_assert_eq(published_hold(), UINT64_MAX);
 }
 
 Test(hub, progress_is_sent_once_the_stream_is_synced)

@@ -86,6 +86,8 @@ Test(config, defaults_match_the_manual)
     cr_assert_str_eq(config.memory_dir, "/dev/shm");
     cr_assert_eq(config.memory_limit_bytes, 0);
     cr_assert_eq(config.history, 100000);
+    cr_assert_eq(config.history_retention_ms, 15 * 60 * 1000);
+    cr_assert_eq(config.history_max_bytes, 0);
     cr_assert_str_eq(config.data_dir, "./data");
     cr_assert_eq(config.snapshot_count, 10000);
     cr_assert_eq(config.snapshot_catch_up_entries, 5000);

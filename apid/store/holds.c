@@ -1,0 +1,118 @@
+/*
+ * Publishes the oldest revision that this process's readers need, so that automatic history
+ * compaction does not overtake them.
+ *
+ * A pending read holds its revision until it ends. A read of one page of a range holds its revision
+ * for HOLDS_PAGE_SECONDS, because the client may ask for the next page. The watch hub computes the
+ * hold of the watches.
+ */
+#include "apid/store/private.h"
+
+/* Interval at which the holds of reads are computed again while any exist. */
+#define REFRESH_MS 250
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t storaged_metric(const struct store *store, enum ms_metric metric)
+{
+    return ms_metrics_peek(ms_metrics_page_of(store->options.metrics), MS_ROLE_STORAGED, 0, metric);
+}
+
+static uint64_t second_of(struct ms_instant now)
+{
+    return now.ns / MS_CLOCK_NS_PER_MS / 1000;
+}
+
+/* Returns the oldest revision that op reads, ignoring revisions that are already compacted. */
+static uint64_t oldest_revision(const struct store *store, const struct ms_op *op)
+{
+    /* The published revision may lag, which only makes the hold last a little longer. */
+    uint64_t oldest = storaged_metric(store, MS_METRIC_STORE_REVISION);
+
+    if (op->kind == MS_OP_TXN) {
+        for (size_t i = 0; i < op->txn.success.count; i++) {
+            oldest = min(oldest, oldest_revision(store, &op->txn.success.ops[i]));
+        }
+        for (size_t i = 0; i < op->txn.failure.count; i++) {
+            oldest = min(oldest, oldest_revision(store, &op->txn.failure.ops[i]));
+        }
+    } else if (op->kind == MS_OP_RANGE && op->get.revision != 0 &&
+               op->get.revision >= storaged_metric(store, MS_METRIC_STORE_COMPACTED)) {
+        oldest = min(oldest, op->get.revision);
+    }
+    return oldest;
+}
+
+static bool is_page(const struct ms_op *op)
+{
+    return op->kind == MS_OP_RANGE && !ms_key_range_is_single(&op->range) &&
+           op->get.target == MS_SORT_KEY && (op->get.limit != 0 || op->get.page_bytes != 0);
+}
+
+void holds_init(struct store *store)
+{
+    store->holds = (struct holds){.reads = UINT64_MAX, .watches = UINT64_MAX};
+    ms_queue_init(&store->holds.pending);
+    ms_metrics_set_history_hold(store->options.metrics, UINT64_MAX);
+}
+
+void holds_on_read(struct store *store, const struct store_read_request *req)
+{
+    struct page_hold *page;
+    uint64_t second;
+
+    if (req->op == NULL || !is_page(req->op)) {
+        return;
+    }
+    second = second_of(ms_clock_now());
+    page = &store->holds.pages[second % (HOLDS_PAGE_SECONDS + 1)];
+    if (page->until_second != second + HOLDS_PAGE_SECONDS) {
+        *page =
+            (struct page_hold){.until_second = second + HOLDS_PAGE_SECONDS, .revision = UINT64_MAX};
+    }
+    page->revision = min(page->revision, oldest_revision(store, req->op));
+    store->holds.reads = min(store->holds.reads, page->revision);
+}
+
+void holds_add_pending(struct store *store, struct store_read_request *req)
+{
+    if (req->op != NULL && !read_is_single_key(req)) {
+        req->held_revision = oldest_revision(store, req->op);
+        ms_queue_append(&store->holds.pending, &req->hold_node);
+        store->holds.reads = min(store->holds.reads, req->held_revision);
+    }
+}
+
+void holds_remove_pending(struct store_read_request *req)
+{
+    if (ms_queue_is_linked(&req->hold_node)) {
+        ms_queue_remove(&req->hold_node);
+    }
+}
+
+void store_hold_for_watches(struct store *store, uint64_t revision)
+{
+    store->holds.watches = revision;
+}
+
+void holds_pump(struct store *store, struct ms_instant now)
+{
+    struct holds *holds = &store->holds;
+
+    if (holds->reads != UINT64_MAX && now.ns >= holds->refresh_at.ns) {
+        holds->refresh_at = ms_clock_add_ms(now, REFRESH_MS);
+        holds->reads = UINT64_MAX;
+        for (size_t i = 0; i <= HOLDS_PAGE_SECONDS; i++) {
+            if (second_of(now) <= holds->pages[i].until_second) {
+                holds->reads = min(holds->reads, holds->pages[i].revision);
+            }
+        }
+        MS_QUEUE_FOR_EACH(req, &holds->pending, struct store_read_request, hold_node) {
+            holds->reads = min(holds->reads, req->held_revision);
+        }
+    }
+    ms_metrics_set_history_hold(store->options.metrics, min(holds->reads, holds->watches));
+}

@@ -1,0 +1,101 @@
+#include "storaged/history_compactor.h"
+
+#include <assert.h>
+
+#include "common/kv/command.h"
+#include "common/log.h"
+
+/* Returns true if a follower's lack of space limits the history to less than bytes_max. */
+static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
+{
+    return bytes_max > HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES && compactor->metrics != NULL &&
+           ms_metrics_peek(ms_metrics_page_of(compactor->metrics), MS_ROLE_RAFTD, 0,
+                           MS_METRIC_RAFT_FOLLOWER_FULL) != 0;
+}
+
+static void report_forced(struct history_compactor *compactor, const struct retention_input *input,
+                          uint64_t revision)
+{
+    const char *reason = "history is larger than --history-max-bytes";
+
+    if (compactor->metrics != NULL) {
+        ms_metrics_add(compactor->metrics, MS_METRIC_HISTORY_FORCED, 1);
+    }
+    if (input->now.ns < compactor->log_at.ns) {
+        return;
+    }
+    if (input->is_full) {
+        reason = "the disk or the memory engine is full";
+    } else if (is_limited_by_follower(compactor,
+                                      disk_budget_history_bytes_available(compactor->budget))) {
+        reason = "another member is out of space";
+    } else if (input->bytes_max < disk_budget_history_bytes_max(compactor->budget)) {
+        reason = "the disk or the memory engine is nearly full";
+    }
+    compactor->log_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_LOG_MS);
+    ms_log(MS_LOG_WARN, "compacting history early", MS_F_STR("reason", reason),
+           MS_F_U64("compact_revision", revision), MS_F_U64("revision", input->revision),
+           MS_F_U64("history_bytes", input->size->bytes),
+           MS_F_U64("limit_bytes", input->bytes_max));
+}
+
+static void propose(struct history_compactor *compactor, const struct retention_input *input,
+                    struct retention_decision decision)
+{
+    const struct ms_command command = {.kind = MS_COMMAND_COMPACT, .revision = decision.revision};
+    const struct ms_internal_proposal proposal = {.may_forward = !input->is_leader};
+    uint8_t encoded[MS_COMMAND_HEADER_BYTES];
+
+    assert(ms_command_encoded_bytes(&command) == sizeof(encoded));
+    ms_command_encode(&command, encoded);
+    if (!applier_send(compactor->applier, MS_IPC_INTERNAL_PROPOSAL, &proposal, encoded,
+                      sizeof(encoded))) {
+        return; /* a later call proposes the compaction again */
+    }
+    if (decision.is_forced && decision.revision > compactor->proposed_revision) {
+        report_forced(compactor, input, decision.revision);
+    }
+    compactor->proposed_revision = decision.revision;
+    compactor->bytes_at_decision = 0; /* decide again as soon as the proposal is applied */
+    compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);
+}
+
+void history_compactor_run(struct history_compactor *compactor, bool is_full, struct ms_instant now)
+{
+    const struct ms_store_meta *meta = applier_meta(compactor->applier);
+    struct retention_input input = {.config = compactor->config,
+                                    .size = applier_history_size(compactor->applier),
+                                    .now = now,
+                                    .revision = meta->revision,
+                                    .compact_revision = meta->compact_revision,
+                                    .hold = UINT64_MAX,
+                                    .is_full = is_full};
+    struct retention_decision decision;
+    struct ms_raft_status status;
+
+    /* Large values can exceed the limit well within the interval. */
+    if (now.ns < compactor->decide_at.ns &&
+        input.size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {
+        return;
+    }
+    if (meta->compact_revision < compactor->proposed_revision && now.ns < compactor->retry_at.ns) {
+        return;
+    }
+    compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
+    compactor->bytes_at_decision = input.size->bytes;
+    input.bytes_max = disk_budget_history_bytes_available(compactor->budget);
+    if (is_limited_by_follower(compactor, input.bytes_max)) {
+        input.bytes_max = HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES;
+    }
+    input.is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
+                      status.role == MS_RAFT_LEADER;
+    if (compactor->metrics != NULL) {
+        input.hold = ms_metrics_history_hold(ms_metrics_page_of(compactor->metrics), true);
+        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_BYTES, input.size->bytes);
+        ms_metrics_set(compactor->metrics, MS_METRIC_HISTORY_LIMIT_BYTES, input.bytes_max);
+    }
+    decision = retention_decide(&compactor->retention, &input);
+    if (decision.revision != 0) {
+        propose(compactor, &input, decision);
+    }
+}

@@ -1,0 +1,99 @@
+#include "storaged/retention.h"
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t period_ms(const struct retention_input *input)
+{
+    return max(input->config->history_retention_ms, RETENTION_MIN_MS);
+}
+
+static struct retention_sample *sample_at(struct retention *retention, size_t position)
+{
+    return &retention->samples[(retention->first + position) % RETENTION_SAMPLES];
+}
+
+static void add_sample(struct retention *retention, const struct retention_input *input)
+{
+    if (retention->count > 0) {
+        const struct retention_sample *last = sample_at(retention, retention->count - 1);
+
+        if (last->revision == input->revision || ms_clock_elapsed_ms(last->at, input->now) <=
+                                                     period_ms(input) / (RETENTION_SAMPLES / 2)) {
+            return;
+        }
+    }
+    /* The ring fills up only after the period was raised. Losing a sample only keeps more. */
+    if (retention->count < RETENTION_SAMPLES) {
+        retention->count++;
+    }
+    *sample_at(retention, retention->count - 1) =
+        (struct retention_sample){.at = input->now, .revision = input->revision};
+}
+
+static bool has_aged(struct retention *retention, size_t position,
+                     const struct retention_input *input)
+{
+    return position < retention->count &&
+           ms_clock_elapsed_ms(sample_at(retention, position)->at, input->now) >= period_ms(input);
+}
+
+/* Returns a revision that the store had reached a retention period ago, or 0 if none is known. */
+static uint64_t aged_revision(struct retention *retention, const struct retention_input *input)
+{
+    while (has_aged(retention, 1, input)) {
+        retention->first = (retention->first + 1) % RETENTION_SAMPLES;
+        retention->count--;
+    }
+    return has_aged(retention, 0, input) ? sample_at(retention, 0)->revision : 0;
+}
+
+/* Returns the revision to which a lack of space requires a compaction, or 0. */
+static uint64_t forced_revision(const struct retention_input *input)
+{
+    uint64_t required;
+
+    /* Every member loses its history, so a follower asks for that only if it gains something. */
+    if (input->is_full &&
+        (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {
+        return input->revision;
+    }
+    if (input->size->bytes <= input->bytes_max) {
+        return 0;
+    }
+    required = history_size_compaction_target(input->size, input->bytes_max);
+    return max(required, min(history_size_compaction_target(input->size, input->bytes_max / 4 * 3),
+                             input->hold));
+}
+
+struct retention_decision retention_decide(struct retention *retention,
+                                           const struct retention_input *input)
+{
+    const uint64_t revisions = input->config->history;
+    uint64_t expired;
+    uint64_t forced;
+
+    add_sample(retention, input);
+    expired = min(aged_revision(retention, input), input->hold);
+    expired = min(expired, input->revision - min(revisions, input->revision));
+    if (revisions == 0) {
+        return (struct retention_decision){.revision = 0};
+    }
+    forced = forced_revision(input);
+    if (forced > input->compact_revision) {
+        return (struct retention_decision){.revision = max(forced, expired),
+                                           .is_forced = forced > expired};
+    }
+    /* Each compaction is a log entry, so wait until it removes a worthwhile number of revisions. */
+    if (input->is_leader && expired > input->compact_revision + revisions / 10 + 1) {
+        return (struct retention_decision){.revision = expired};
+    }
+    return (struct retention_decision){.revision = 0};
+}

@@ -1,0 +1,81 @@
+/*
+ * Tests how raftd collects the history holds of its peers. tests/system/history_test.c covers the
+ * exchange between real members.
+ */
+#include "raftd/history_holds.h"
+
+#include <criterion/criterion.h>
+#include <unistd.h>
+
+#include "common/le.h"
+
+static const struct ms_conf_state no_members;
+static struct ms_metrics_page *page;
+static struct history_holds holds;
+static struct ms_instant now;
+
+static void start_raftd(void)
+{
+    history_holds_init(&holds, 1, NULL, ms_metrics_slot(page, MS_ROLE_RAFTD, 0), now);
+}
+
+static void begin(void)
+{
+    int fd = -1;
+
+    cr_assert_eq(ms_metrics_page_create(&fd, NULL), MS_OK);
+    cr_assert_eq(ms_metrics_page_map(fd, &page, NULL), MS_OK);
+    (void)close(fd);
+    start_raftd();
+}
+
+static void end(void)
+{
+    ms_metrics_page_unmap(page);
+}
+
+TestSuite(history_holds, .init = begin, .fini = end);
+
+static void report(node_id from, uint64_t revision)
+{
+    uint8_t bytes[8];
+
+    ms_le_put_u64(bytes, revision);
+    cr_assert_eq(history_holds_handle_report(&holds, from, bytes, sizeof(bytes), now), MS_OK);
+}
+
+static uint64_t hold_after(uint64_t elapsed_ms)
+{
+    now = ms_clock_add_ms(now, elapsed_ms);
+    history_holds_tick(&holds, &no_members, false, now);
+    return ms_metrics_history_hold(page, true);
+}
+
+Test(history_holds, the_lowest_hold_counts_until_it_is_released_or_expires)
+{
+    cr_assert_eq(hold_after(1), UINT64_MAX);
+    report(2, 20);
+    report(3, 30);
+    cr_assert_eq(hold_after(0), 20);
+    report(2, UINT64_MAX);
+    cr_assert_eq(hold_after(HISTORY_HOLDS_EXPIRY_MS - 1), 30);
+    cr_assert_eq(hold_after(1), UINT64_MAX);
+}
+
+Test(history_holds, holds_survive_a_restart_of_raftd)
+{
+    report(2, 20);
+    start_raftd();
+    cr_assert_eq(hold_after(1), 20);
+    cr_assert_eq(hold_after(HISTORY_HOLDS_EXPIRY_MS), UINT64_MAX);
+}
+
+Test(history_holds, only_local_readers_of_a_working_node_are_reported)
+{
+    report(2, 20);
+    ms_metrics_set_history_hold(ms_metrics_slot(page, MS_ROLE_APID, 1), 40);
+    (void)hold_after(HISTORY_HOLDS_REPORT_MS);
+    cr_assert_eq(holds.sent_revision, 40);
+    history_holds_tick(&holds, &no_members, true, ms_clock_add_ms(now, HISTORY_HOLDS_REPORT_MS));
+    cr_assert_eq(holds.sent_revision, UINT64_MAX);
+}
