@@ -4,6 +4,7 @@
  */
 #include "raftd/cluster_version.h"
 
+#include "common/kv/state_check.h"
 #include "common/le.h"
 #include "raftd/node_private.h"
 #include "tests/unit/raftd/node_fixture.h"
@@ -57,6 +58,22 @@ Test(cluster_version, option_holds_the_version_back)
     cr_assert_eq(cluster_version_run(&version, now), 0);
     config.max_cluster_version = 0;
     cr_assert_eq(cluster_version_run(&version, now), MS_CLUSTER_VERSION_2);
+}
+
+Test(cluster_version, later_command_waits_for_its_version)
+{
+    static const uint8_t body[MS_CHECK_HEADER_BYTES + MS_CHECK_MEMBER_BYTES];
+    const struct ms_command command = {
+        .kind = MS_COMMAND_STATE_CHECK, .body = body, .body_bytes = sizeof(body)};
+    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(body)];
+
+    ms_command_encode(&command, bytes);
+    cr_assert_eq(cluster_version_run(&version, now), 0);
+    cr_assert_eq(cluster_version_check_command(&version, bytes, sizeof(bytes), now), MS_EAGAIN);
+    now = ms_clock_add_ms(now, TIMEOUT_MS);
+    cr_assert_eq(cluster_version_check_command(&version, bytes, sizeof(bytes), now), MS_EVERSION);
+    cluster_version_applied(&version, MS_CLUSTER_VERSION_2);
+    cr_assert_eq(cluster_version_check_command(&version, bytes, sizeof(bytes), now), MS_OK);
 }
 
 /* Sends a command from an apid, and checks that it is rejected without entering the log. */

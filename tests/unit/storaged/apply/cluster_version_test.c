@@ -3,6 +3,7 @@
  * entry that it does not understand.
  */
 #include "common/kv/op.h"
+#include "common/kv/state_check.h"
 #include "common/version.h"
 #include "tests/unit/storaged/engine_fixture.h"
 
@@ -91,6 +92,15 @@ Test(cluster_version, unknown_operation_stops_applying)
         .kind = MS_COMMAND_OP, .body = body, .body_bytes = sizeof(body)};
 
     expect_stop(fixture_entry(2, &command), "log entry 2");
+}
+
+Test(cluster_version, command_of_a_later_version_stops_applying)
+{
+    static const uint8_t body[MS_CHECK_HEADER_BYTES + MS_CHECK_MEMBER_BYTES];
+    const struct ms_command command = {
+        .kind = MS_COMMAND_STATE_CHECK, .body = body, .body_bytes = sizeof(body)};
+
+    expect_stop(fixture_entry(2, &command), "in cluster version 1");
 }
 
 Test(cluster_version, unsupported_version_stops_applying)
