@@ -16,12 +16,10 @@
  * Each outage has a row in common/ipc/metrics.h, in the same order. A description is inserted into
  * JSON without escaping.
  */
-#define MS_OUTAGE_LIST(X)                                                            \
-    X(NO_LEADER, "no_leader", "no leader")                                           \
-    X(LAGGING, "lagging", "this member is lagging behind the cluster")               \
-    X(NO_SPACE, "no_space", "this member is lagging because its disk is full")       \
-    X(UNKNOWN_ENTRY, "unknown_entry",                                                \
-      "this member has stopped at a log entry that its version does not understand") \
+#define MS_OUTAGE_LIST(X)                                                      \
+    X(NO_LEADER, "no_leader", "no leader")                                     \
+    X(LAGGING, "lagging", "this member is lagging behind the cluster")         \
+    X(NO_SPACE, "no_space", "this member is lagging because its disk is full") \
     X(CORRUPT, "corrupt", "the data of this member differs from the rest of the cluster")
 
 enum ms_outage {

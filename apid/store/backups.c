@@ -13,7 +13,7 @@ static const struct store_call_kind backups_kind = {.timeout_status = STORE_READ
 
 void store_read_backup(struct store *store, struct store_backup *backup)
 {
-    if (store->halt == MS_OUTAGE_CORRUPT) {
+    if (store->halt != MS_OUTAGE_NONE) {
         call_reject_halted(&backup->call);
         return;
     }

@@ -179,7 +179,7 @@ static enum barrier_wait check(struct store *store, const struct store_read_requ
 static bool try_read_now(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
 {
-    if (store->halt != MS_OUTAGE_NONE && (store->halt == MS_OUTAGE_CORRUPT || !req->serializable)) {
+    if (store->halt != MS_OUTAGE_NONE) {
         call_reject_halted(&req->call);
         return true;
     }

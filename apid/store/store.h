@@ -357,8 +357,8 @@ void store_check_outage(struct store *store, struct ms_instant now);
 
 /*
  * Returns why this member cannot serve current data, or MS_OUTAGE_NONE. The front ends then end and
- * reject the streams that need such data. During a halt, the store itself fails proposals and
- * linearizable reads with STORE_HALTED. Corrupt data is not served by any read or backup.
+ * reject the streams that need such data. During a halt, the store itself fails proposals,
+ * reads and backups with STORE_HALTED.
  */
 enum ms_outage store_outage(const struct store *store);
 
