@@ -8,6 +8,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -18,7 +19,7 @@
 #include "storaged/engine/state_hash.h"
 #include "storaged/node_private.h"
 
-/* The pause between two checks is at least this many times the CPU time that a hash took. */
+/* The pause between two checks is at least this many times the CPU time of the slowest hash. */
 #define PAUSE_FACTOR 50
 
 /* Minimum number of election timeouts that the leader waits for a missing report. */
@@ -113,9 +114,6 @@ void node_check_collect(struct store_node *node)
     } else if (job->status != MS_EAGAIN) {
         ms_log_err(MS_LOG_WARN, "skipping a state check", &job->err);
     }
-    if (job->status == MS_OK || job->cpu_ms > check->cpu_ms) {
-        check->cpu_ms = job->cpu_ms;
-    }
     start_next_job(check);
 }
 
@@ -170,9 +168,20 @@ static void propose_report(struct store_node *node, struct ms_instant now)
                                     .count = 1,
                                     .members = {{.id = node->options.config->id,
                                                  .hash = done->hash,
+                                                 .cpu_ms = (uint32_t)MIN(done->cpu_ms, UINT32_MAX),
                                                  .flags = done->is_copy ? MS_CHECK_COPY : 0}}};
 
     node->check.report_at = propose(node, &report, now);
+}
+
+static uint64_t slowest_hash_ms(const struct ms_check *latest)
+{
+    uint64_t slowest_ms = 0;
+
+    for (size_t i = 0; i < latest->count; i++) {
+        slowest_ms = MAX(slowest_ms, latest->members[i].cpu_ms);
+    }
+    return slowest_ms;
 }
 
 static bool is_periodic_check_due(const struct store_node *node, struct ms_instant now)
@@ -182,7 +191,7 @@ static bool is_periodic_check_due(const struct store_node *node, struct ms_insta
     const uint64_t elapsed_ms = ms_clock_elapsed_ms(node->check.began_at, now);
 
     return elapsed_ms >= config->state_check_interval_ms && !node->check.thread.busy &&
-           elapsed_ms >= PAUSE_FACTOR * node->check.cpu_ms &&
+           elapsed_ms >= PAUSE_FACTOR * slowest_hash_ms(&latest->latest) &&
            (latest->decision.is_complete || latest->latest.round == 0 ||
             elapsed_ms >= REPORT_TIMEOUTS * config->election_timeout_ms);
 }

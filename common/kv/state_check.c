@@ -23,7 +23,8 @@ size_t ms_check_encode(const struct ms_check *check, uint8_t dst[MS_CHECK_BYTES_
     for (size_t i = 0; i < check->count; i++, at += MS_CHECK_MEMBER_BYTES) {
         ms_le_put_u64(at, check->members[i].id);
         ms_le_put_u64(at + 8, check->members[i].hash);
-        ms_le_put_u64(at + 16, check->members[i].flags);
+        ms_le_put_u32(at + 16, check->members[i].flags);
+        ms_le_put_u32(at + 20, check->members[i].cpu_ms);
     }
     return (size_t)(at - dst);
 }
@@ -39,7 +40,8 @@ void ms_check_decode(const uint8_t *data, size_t len_bytes, struct ms_check *out
     for (size_t i = 0; i < out->count; i++, at += MS_CHECK_MEMBER_BYTES) {
         out->members[i] = (struct ms_check_member){.id = ms_le_get_u64(at),
                                                    .hash = ms_le_get_u64(at + 8),
-                                                   .flags = ms_le_get_u64(at + 16)};
+                                                   .flags = ms_le_get_u32(at + 16),
+                                                   .cpu_ms = ms_le_get_u32(at + 20)};
     }
 }
 

@@ -6,7 +6,7 @@
  *   offset size (little-endian)
  *        0    8  round: the log index of the command that began the check
  *        8    8  1 if the check is disputed, otherwise 0; always 0 in a command
- *       16    .  members, each: 8 id, 8 hash, 8 flags (enum ms_check_flag bits)
+ *       16    .  members, each: 8 id, 8 hash, 4 flags (enum ms_check_flag bits), 4 CPU milliseconds
  *
  * A command with round 0 begins a check among the listed members. Any other command reports the
  * hashes of the listed members for that round.
@@ -38,7 +38,8 @@ enum ms_check_flag {
 struct ms_check_member {
     node_id id;
     uint64_t hash;
-    uint64_t flags;
+    uint32_t flags;
+    uint32_t cpu_ms; /* CPU time of the member's last reported hash, which paces the checks */
 };
 
 struct ms_check {

@@ -79,11 +79,13 @@ static void begin_round(struct state_check *check, const struct ms_check *comman
 
     for (size_t i = 0; i < command->count; i++) {
         const struct ms_check_member *member = &command->members[i];
+        const size_t before = ms_check_find(&check->latest, member->id);
 
         next.members[i].id = member->id;
         next.members[i].flags = member->flags & MS_CHECK_VOTER;
-        if (member->id != 0 && state_check_has_alarm(check, member->id)) {
-            next.members[i].flags |= MS_CHECK_DIVERGED;
+        if (before < check->latest.count) {
+            next.members[i].flags |= check->latest.members[before].flags & MS_CHECK_DIVERGED;
+            next.members[i].cpu_ms = check->latest.members[before].cpu_ms;
         }
     }
     check->latest = next;
@@ -96,6 +98,7 @@ static void add_report(struct ms_check *latest, const struct ms_check_member *re
 
     if (at < latest->count && !has_flag(&latest->members[at], MS_CHECK_REPORTED)) {
         latest->members[at].hash = report->hash;
+        latest->members[at].cpu_ms = report->cpu_ms;
         latest->members[at].flags |= MS_CHECK_REPORTED | (report->flags & MS_CHECK_COPY);
     }
 }
@@ -114,7 +117,7 @@ static void update_alarms(struct state_check *check)
         struct ms_check_member *member = &latest->members[i];
 
         if (agrees(member, decision->hash)) {
-            member->flags &= ~(uint64_t)MS_CHECK_DIVERGED;
+            member->flags &= ~(uint32_t)MS_CHECK_DIVERGED;
         } else if (has_flag(member, MS_CHECK_REPORTED)) {
             member->flags |= MS_CHECK_DIVERGED;
         }
@@ -151,13 +154,13 @@ void state_check_disarm(struct state_check *check, node_id id)
     struct ms_check *latest = &check->latest;
 
     if (id != 0) {
-        latest->members[ms_check_find(latest, id)].flags &= ~(uint64_t)MS_CHECK_DIVERGED;
+        latest->members[ms_check_find(latest, id)].flags &= ~(uint32_t)MS_CHECK_DIVERGED;
         return;
     }
     latest->disputed = false;
     latest->round = 0;
     for (size_t i = 0; i < latest->count; i++) {
-        latest->members[i].flags &= ~(uint64_t)MS_CHECK_REPORTED;
+        latest->members[i].flags &= ~(uint32_t)MS_CHECK_REPORTED;
     }
     state_check_evaluate(check);
 }

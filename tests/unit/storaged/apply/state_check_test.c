@@ -150,3 +150,11 @@ Test(state_check, alarm_of_a_removed_member_is_dropped)
     begin(2, 0);
     cr_assert_not(state_check_has_alarm(&check, 3));
 }
+
+Test(state_check, cost_of_a_hash_is_remembered_while_the_member_is_still_hashing)
+{
+    begin(3, 0);
+    report_in(check.latest.round, &(struct ms_check_member){.id = 3, .hash = GOOD, .cpu_ms = 400});
+    begin(3, 0);
+    cr_assert_eq(check.latest.members[2].cpu_ms, 400);
+}
