@@ -29,6 +29,14 @@ replay() (
         kill -0 "$node" 2>/dev/null || break
         sleep 0.1
     done
+    # The recording contains leases with a TTL of two seconds. Starting the other nodes could slow
+    # this one down enough for those leases to expire early, so wait until all nodes have started.
+    touch "$here/started"
+    for _ in $(seq 300); do
+        started=("$work"/*/started)
+        [ ${#started[@]} -lt "$node_count" ] || break
+        sleep 0.2
+    done
     python3 "$replayer" --url "http://127.0.0.1:$port" --group "$group" >"$here/out" 2>&1
     grep -q ' passed, ' "$here/out" || { echo "$group/did-not-run"; cat "$here/log" "$here/out" >&2; }
     sed -n 's/^FAIL \([^ ]*\) .*/\1/p' "$here/out"
@@ -36,6 +44,7 @@ replay() (
 
 # The groups run in parallel, because they mostly wait for watch events and lease expiry.
 engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
+node_count=$(($(wc -w <<<"$engines") * $(wc -w <<<"$groups")))
 for storage in $engines; do
     for group in $groups; do
         replay "$storage" "$group" &
