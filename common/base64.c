@@ -41,8 +41,8 @@ size_t ms_base64_encode(const uint8_t *data, size_t len_bytes, char *dst)
 }
 
 /*
- * Decodes groups of four digits, stopping at the first group that contains a non-digit. Returns the
- * number of characters consumed.
+ * Decodes groups of four base64 characters into dst. Stops at the first group that contains padding
+ * or another character outside the base64 alphabet. Returns the number of characters consumed.
  */
 static size_t decode_groups(const char *text, size_t len_bytes, uint8_t *dst)
 {

@@ -34,7 +34,8 @@ int inflight_add(struct inflight *table, struct inflight_op *op)
         return MS_EFULL;
     }
     *op = (struct inflight_op){.seq = table->next_seq++};
-    (void)ms_hash_table_add(&table->by_seq, &op->by_seq); /* cannot fail in a reserved table */
+    /* This cannot fail, because inflight_init() reserved space for `limit` operations. */
+    (void)ms_hash_table_add(&table->by_seq, &op->by_seq);
     ms_queue_append(&table->order, &op->order);
     ms_queue_append(&table->unsent, &op->send_node);
     return MS_OK;

@@ -77,8 +77,9 @@ uint64_t session_slot_encode(struct op_outcome outcome);
 struct op_outcome session_slot_decode(uint64_t slot);
 
 /*
- * Stores a new result body if it is within the size limits. Adds OUTCOME_BODY_STORED or
- * OUTCOME_BODY_OMITTED to *flags, unless the body is empty.
+ * Stores the body of an operation's result, so that a retry of the operation can return it. Adds
+ * OUTCOME_BODY_STORED to *flags, or OUTCOME_BODY_OMITTED if the body exceeds the size limits and is
+ * not stored. Leaves *flags unchanged if the body is empty.
  */
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
                        const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);

@@ -47,7 +47,10 @@ struct journal *layer_journal;
 static struct image *image;
 pthread_mutex_t layer_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct open_file open_files[FDS_MAX];
-/* Set while the harness makes its own calls under the lock. Those calls are passed through. */
+/*
+ * True while this thread holds layer_lock and the test code itself calls file functions. Those
+ * calls go straight to libc, without being recorded or made to fail.
+ */
 static _Thread_local bool inside;
 
 void layer_start(struct journal *to, struct image *initial)

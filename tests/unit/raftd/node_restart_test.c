@@ -127,8 +127,8 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 }
 
 /*
- * A rebuilt state machine replays up to the published commit index, even if raftd has not sent
- * those entries.
+ * When storaged rebuilds its state machine, it replays its log up to the commit index on the status
+ * page. It may therefore apply entries that raftd has not yet sent to it in APPLY_ENTRIES.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {

@@ -432,7 +432,10 @@ Test(memory, aborted_compaction_step_is_repeated)
     }
     MUST(apply_entries(apply, entries, PUTS + 1, results, &count, err));
 
-    /* Shrink the map to the pages in use, so that the step fails after it has begun. */
+    /*
+     * Shrink LMDB's memory map to the pages in use, so that engine_compact_step() runs out of space
+     * after it has begun its work.
+     */
     env = ((struct memory_engine *)engine)->env;
     cr_assert_eq(mdb_env_info(env, &map), MDB_SUCCESS);
     cr_assert_eq(mdb_env_set_mapsize(env, 1), MDB_SUCCESS);
