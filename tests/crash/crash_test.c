@@ -9,6 +9,8 @@
  * Occasionally a worker is stopped instead, until the supervisor replaces it. With the memory
  * engine, reads must continue while storaged is stopped.
  *
+ * Then each worker is killed several times on its own, to measure how long writes are unavailable.
+ *
  * At the end, every key must have its last acknowledged value, and its version must show that no
  * write was applied twice. The check is repeated after a power failure.
  */
@@ -27,7 +29,6 @@
 #include "common/clock.h"
 #include "tests/crash/connection.h"
 #include "tests/crash/ledger.h"
-#include "tests/crash/recovery_times.h"
 #include "tests/seed.h"
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
@@ -42,10 +43,20 @@ enum {
      * Factor by which intervals and limits are multiplied for RocksDB, which takes a while to open.
      */
     ROCKSDB_SLOWDOWN = 3,
-    STOP_PERCENT = 4, /* Share of faults that use SIGSTOP instead of SIGKILL. */
-    STEADY_KEYS = 16, /* Keys that are written once and read continuously. */
+    STOP_PERCENT = 4,      /* Share of faults that use SIGSTOP instead of SIGKILL. */
+    STEADY_KEYS = 16,      /* Keys that are written once and read continuously. */
+    RECOVERY_SAMPLES = 11, /* Number of timed kills of each worker. */
     MEDIAN_MAX_MS = 100
 };
+
+enum victim {
+    VICTIM_RAFTD,
+    VICTIM_STORAGED,
+    VICTIM_APID,
+    VICTIM_COUNT,
+};
+
+static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "apid"};
 
 /*
  * This deadline is shorter than the default, so that even a short run replaces several stopped
@@ -66,7 +77,8 @@ enum phase {
 
 /* State shared by all threads. */
 static struct node node;
-static _Atomic bool stopping;
+static _Atomic bool stop_readers;
+static _Atomic bool stop_writers;
 static _Atomic int phase;
 static _Atomic uint64_t failures;
 static _Atomic uint64_t reads_done;
@@ -146,7 +158,6 @@ static void write_once(struct writer *writer, struct connection *connection)
     connection_send(connection, "PUT", path, headers, value, &reply);
     if (reply.status == 204) {
         atomic_fetch_add(&writes_done, 1);
-        recovery_times_responded(reply.sent_ns, reply.responded_ns);
         if (reply.revision <= key->revision) {
             count_failure("PUT with a revision that did not grow:", path, &reply);
         }
@@ -192,7 +203,7 @@ static void *run_writer(void *ctx)
     struct connection connection;
 
     connection_init(&connection, node.port);
-    while (!atomic_load(&stopping)) {
+    while (!atomic_load(&stop_writers)) {
         write_once(writer, &connection);
         if (check_random_between(&writer->random, 0, 9) == 0) {
             read_back(writer, &connection);
@@ -215,7 +226,7 @@ static void *run_reader(void *ctx)
     struct connection connection;
 
     connection_init(&connection, node.port);
-    while (!atomic_load(&stopping)) {
+    while (!atomic_load(&stop_readers)) {
         uint64_t number = check_random_between(&reader->random, 0, STEADY_KEYS - 1);
         struct reply reply;
         char path[64];
@@ -298,14 +309,13 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
     if (victim == VICTIM_STORAGED) {
         wait_until_all_serve();
     }
-    recovery_times_cancel();
     if (kill(pid, SIGSTOP) != 0) {
         return;
     }
     atomic_fetch_add(&stops[victim], 1);
     reads_before = atomic_load(&reads_done);
     check_that(node_wait_gone(pid, NODE_DEADLINE_MS),
-               "%s was stopped, but the supervisor did not replace it", victim_name(victim));
+               "%s was stopped, but the supervisor did not replace it", victim_names[victim]);
     if (victim == VICTIM_STORAGED && !reads_need_storaged &&
         atomic_load(&reads_done) == reads_before) {
         (void)printf("  FAILED: no read succeeded while storaged was stopped\n");
@@ -315,7 +325,7 @@ static void stop_until_replaced(enum victim victim, pid_t pid)
 
 static void kill_or_stop(enum victim victim, uint64_t *random)
 {
-    struct admin_worker worker = admin_worker(&node, victim_name(victim));
+    struct admin_worker worker = admin_worker(&node, victim_names[victim]);
 
     if (worker.pid <= 0 || (on_rocks && strcmp(worker.state, "running") != 0)) {
         return; /* The worker is restarting, so skip this round. */
@@ -324,7 +334,6 @@ static void kill_or_stop(enum victim victim, uint64_t *random)
         stop_until_replaced(victim, worker.pid);
         return;
     }
-    recovery_times_killed(victim, ms_clock_now().ns);
     if (kill(worker.pid, SIGKILL) == 0) {
         atomic_fetch_add(&kills[victim], 1);
     }
@@ -438,18 +447,52 @@ static bool check_store(struct writer *writers, const char *when)
     return totals.errors == 0;
 }
 
-static bool report_times(bool enforced)
+/* Kills one worker of a fully running node, and returns the milliseconds until a write succeeds. */
+static double time_recovery(enum victim victim)
+{
+    struct admin_worker worker;
+    struct ms_instant killed;
+
+    wait_for_growth(&writes_done);
+    worker = admin_worker(&node, victim_names[victim]);
+    check_that(worker.pid > 0, "%s is not running", victim_names[victim]);
+    killed = ms_clock_now();
+    check_that(kill(worker.pid, SIGKILL) == 0 && node_wait_gone(worker.pid, NODE_DEADLINE_MS),
+               "cannot kill %s", victim_names[victim]);
+    write_barrier();
+    return (double)(ms_clock_now().ns - killed.ns) / 1e6;
+}
+
+static int compare_samples(const void *left, const void *right)
+{
+    double a = *(const double *)left;
+    double b = *(const double *)right;
+
+    return (a > b) - (a < b);
+}
+
+/*
+ * Measures and prints each worker's recovery time while the writers run. Returns false if
+ * `enforced` is set and a median exceeds the limit. The random kills cannot be used for this
+ * measurement, because they overlap: one sample would include the restarts of other workers.
+ */
+static bool check_recovery_times(bool enforced)
 {
     bool good = true;
 
-    for (int i = 0; i < VICTIM_COUNT; i++) {
-        enum victim victim = (enum victim)i;
-        double median = recovery_times_median(victim);
+    for (int victim = 0; victim < VICTIM_COUNT; victim++) {
+        double samples_ms[RECOVERY_SAMPLES];
+        double median;
 
+        for (size_t i = 0; i < RECOVERY_SAMPLES; i++) {
+            samples_ms[i] = time_recovery((enum victim)victim);
+        }
+        qsort(samples_ms, RECOVERY_SAMPLES, sizeof(samples_ms[0]), compare_samples);
+        median = samples_ms[RECOVERY_SAMPLES / 2];
         (void)printf("%-8s killed %3" PRIu64 " times, stopped %2" PRIu64 "; kill to next "
-                     "successful write: median %.1f ms, maximum %.1f ms (%zu)\n",
-                     victim_name(victim), atomic_load(&kills[i]), atomic_load(&stops[i]), median,
-                     recovery_times_max(victim), recovery_times_count(victim));
+                     "successful write: median %.1f ms, maximum %.1f ms\n",
+                     victim_names[victim], atomic_load(&kills[victim]), atomic_load(&stops[victim]),
+                     median, samples_ms[RECOVERY_SAMPLES - 1]);
         if (enforced && median > MEDIAN_MAX_MS * (on_rocks ? ROCKSDB_SLOWDOWN : 1)) {
             (void)printf("  FAILED: the median recovery time is too long\n");
             good = false;
@@ -496,20 +539,23 @@ static bool run(unsigned seconds, uint64_t seed)
     atomic_store(&phase, PHASE_ALL);
     run_killer(VICTIM_COUNT, seconds * 500, &killer_random);
 
-    atomic_store(&stopping, true);
+    /* The readers never block, so they would compete with the restarting worker for the CPU. */
+    atomic_store(&stop_readers, true);
+    for (unsigned i = 0; i < READERS; i++) {
+        (void)pthread_join(readers[i].thread, NULL);
+    }
+    good = check_recovery_times(enforced);
+
+    atomic_store(&stop_writers, true);
     for (unsigned i = 0; i < WRITERS; i++) {
         (void)pthread_join(writers[i].thread, NULL);
         creates += writers[i].creates;
         overwrites += writers[i].overwrites;
         compare_and_sets += writers[i].compare_and_sets;
     }
-    for (unsigned i = 0; i < READERS; i++) {
-        (void)pthread_join(readers[i].thread, NULL);
-    }
     (void)printf("%" PRIu64 " creates, %" PRIu64 " overwrites, %" PRIu64
                  " compare-and-sets, %" PRIu64 " reads\n",
                  creates, overwrites, compare_and_sets, atomic_load(&reads_done));
-    good = report_times(enforced);
     good = check_store(writers, "at the end") && good;
     node_power_cut(&node);
     node_start(&node, NULL);
