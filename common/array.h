@@ -13,8 +13,9 @@
 
 /*
  * Ensures that the array *items can hold `wanted` elements. `items` is the address of the array
- * pointer, and `capacity` is the address of its size in elements. The array may move. Returns
- * MS_ENOMEM, leaving both unchanged, if allocation fails. Arguments are evaluated more than once.
+ * pointer, and `capacity` is the address of its size in elements. The array may move. If allocation
+ * fails, returns MS_ENOMEM and leaves *items and *capacity unchanged. The macro evaluates its
+ * arguments more than once.
  */
 #define MS_ARRAY_RESERVE(items, capacity, wanted) \
     ((wanted) <= *(capacity)                      \

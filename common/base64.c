@@ -72,7 +72,7 @@ bool ms_base64_decode(const char *text, size_t len_bytes, uint8_t *dst, size_t *
     size_t at = decode_groups(text, len_bytes, dst);
     uint8_t *end = dst + at / 4 * 3;
     uint32_t bits = 0;
-    size_t group_digits = 0; /* digits seen in the current, incomplete group */
+    size_t group_digits = 0; /* base64 characters seen in the current, incomplete group of four */
     size_t pads = 0;
 
     for (; at < len_bytes; at++) {

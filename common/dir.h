@@ -42,9 +42,9 @@ bool ms_dir_next(struct ms_dir *dir);
 int ms_dir_close(struct ms_dir *dir, int rc, const char *label, struct ms_err *err);
 
 /*
- * Removes the files in the directory dir_fd whose names satisfy `matches`, or all files if it is
- * NULL. Continues after a failure, and returns MS_EIO for the first one. label names the directory
- * in the error message.
+ * Removes the files in the directory dir_fd for which matches(name) returns true, or all files if
+ * `matches` is NULL. If a removal fails, the function continues, and then returns MS_EIO with the
+ * first error. `label` names the directory in the error message.
  */
 int ms_dir_remove_files(int dir_fd, bool (*matches)(const char *name), const char *label,
                         struct ms_err *err);

@@ -22,6 +22,6 @@ int ms_dynlib_load(const char *file, const char *const *names, size_t count, voi
         }
         memcpy((char *)functions + i * sizeof(function), &function, sizeof(function));
     }
-    (void)dlclose(handle); /* RTLD_NODELETE keeps the library loaded */
+    (void)dlclose(handle); /* the library stays loaded, because it was opened with RTLD_NODELETE */
     return rc;
 }

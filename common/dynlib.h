@@ -13,8 +13,8 @@
 #include "common/err.h"
 
 /*
- * Loads a shared library for the life of the process and resolves count symbols. `functions` points
- * to a struct of count function pointers, in the same order as names.
+ * Loads a shared library for the life of the process and resolves the `count` symbols in `names`.
+ * `functions` points to a struct that has one function pointer for each symbol, in the same order.
  *
  * Returns MS_EUNAVAILABLE if the library is not installed or a symbol is missing. The function
  * pointers must not be used in that case.

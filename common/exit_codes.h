@@ -5,12 +5,13 @@
 #define METASTORE_COMMON_EXIT_CODES_H
 
 enum ms_exit {
-    MS_EXIT_OK = 0,         /* stopped on request */
-    MS_EXIT_CANNOT_RUN = 1, /* port in use, data directory locked or data corrupt; do not retry */
-    MS_EXIT_USAGE = 2,      /* invalid option, which the error message names */
+    MS_EXIT_OK = 0, /* stopped on request */
+    /* a port is in use, the data directory is locked, or data is corrupt; do not restart */
+    MS_EXIT_CANNOT_RUN = 1,
+    MS_EXIT_USAGE = 2,         /* invalid option, which the error message names */
     MS_EXIT_RESTART_LIMIT = 3, /* supervisor only: a worker exceeded the restart limit */
 
-    /* Only workers use the remaining codes. */
+    /* The exit codes below are used only by worker processes. */
     MS_EXIT_INTERNAL = 70, /* internal error; the restart counts against --restart-intensity */
     MS_EXIT_ORPHANED = 71, /* the supervisor has exited */
     /* a log write or fsync failed; the restarted worker rereads the log from disk */

@@ -1,6 +1,7 @@
 /*
- * A chained hash table with linear hashing. Buckets below `split` have already been split in the
- * current round, so they use one more bit of the hash than the others.
+ * A chained hash table with linear hashing. The table doubles in rounds, by splitting one bucket at
+ * a time. Buckets with an index below table->split have already been split in the current round, so
+ * they use one more bit of the hash than the other buckets.
  */
 #include "common/hash_table.h"
 
@@ -21,7 +22,10 @@ void ms_hash_table_init(struct ms_hash_table *table, ms_hash_of *hash_of)
     _Static_assert(sizeof(table->secret) == crypto_shorthash_KEYBYTES, "SipHash key size");
 
     *table = (struct ms_hash_table){.hash_of = hash_of};
-    /* A request this small blocks until the kernel has entropy, and fails only on a signal. */
+    /*
+     * For a buffer this small, getrandom() blocks until the kernel has entropy, and fails only if a
+     * signal interrupts it.
+     */
     while (getrandom(table->secret, sizeof(table->secret), 0) < 0) {
         assert(errno == EINTR);
     }

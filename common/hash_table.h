@@ -27,37 +27,52 @@ struct ms_hash_node {
     struct ms_hash_node *prev;
 };
 
-/* Returns the hash of a node's key. It must not change while the node is in the table. */
+/* Returns the hash of a node's key. The hash must not change while the node is in the table. */
 typedef uint64_t ms_hash_of(const struct ms_hash_table *table, const struct ms_hash_node *node);
 
 struct ms_hash_table {
     ms_hash_of *hash_of;
     struct ms_hash_node **buckets; /* Owned. */
     size_t capacity;               /* Allocated number of buckets. */
-    size_t base;      /* Number of buckets at the start of this doubling round; a power of two. */
-    size_t split;     /* Number of buckets split in this round. base + split buckets are in use. */
-    size_t count;     /* Number of nodes. */
-    bool is_reserved; /* If false, the buckets are freed whenever the table becomes empty. */
+    /* Number of buckets when the table started its current round of doubling; a power of two. */
+    size_t base;
+    /*
+     * Number of buckets that have been split in the current round of doubling. The number of
+     * buckets in use is `base` + `split`.
+     */
+    size_t split;
+    size_t count; /* Number of nodes. */
+    /*
+     * True after ms_hash_table_reserve(). If false, the buckets are freed whenever the table
+     * becomes empty.
+     */
+    bool is_reserved;
     uint8_t secret[16]; /* Random key of the hash function. */
 };
 
-/* Initializes an empty table and draws its secret. Does not allocate. */
+/*
+ * Initializes an empty table and generates the random key of its hash function. Does not allocate
+ * memory.
+ */
 void ms_hash_table_init(struct ms_hash_table *table, ms_hash_of *hash_of);
 
 /* Frees the buckets, but not the nodes. The table is empty afterwards and can be used again. */
 void ms_hash_table_fini(struct ms_hash_table *table);
 
 /*
- * Allocates buckets for count nodes in a newly initialized table. Until ms_hash_table_fini(),
- * insertions then never fail, and they do not allocate while the table holds at most count nodes.
- * Returns MS_ENOMEM on failure.
+ * Allocates buckets for `count` nodes in a newly initialized table. Returns MS_ENOMEM on failure.
+ * After this call, insertions never fail, and they allocate no memory while the table holds at most
+ * `count` nodes. These guarantees last until ms_hash_table_fini().
  */
 int ms_hash_table_reserve(struct ms_hash_table *table, size_t count);
 
-/* Returns the SipHash-2-4 of a key under the table's secret. */
+/* Returns the SipHash-2-4 hash of a key, using the table's random secret as the SipHash key. */
 uint64_t ms_hash_table_hash(const struct ms_hash_table *table, const void *key, size_t key_bytes);
 
-/* Inserts a node. Can fail, with MS_ENOMEM, only if the table is empty and not reserved. */
+/*
+ * Inserts a node. Returns MS_ENOMEM on failure, which is possible only if the table is empty and
+ * ms_hash_table_reserve() was not called.
+ */
 int ms_hash_table_add(struct ms_hash_table *table, struct ms_hash_node *node);
 
 /* Removes a node, which must be in the table. */
@@ -70,8 +85,8 @@ void ms_hash_table_remove(struct ms_hash_table *table, struct ms_hash_node *node
 struct ms_hash_node *ms_hash_table_find(const struct ms_hash_table *table, uint64_t hash);
 
 /*
- * Calls visit for each node in an unpredictable order. visit must not modify the table. It may free
- * the node if ms_hash_table_fini() is called next.
+ * Calls `visit` for each node in an unpredictable order. `visit` must not modify the table. It may
+ * free the node only if the caller calls ms_hash_table_fini() right after this function.
  */
 void ms_hash_table_each(const struct ms_hash_table *table,
                         void (*visit)(void *ctx, struct ms_hash_node *node), void *ctx);

@@ -35,7 +35,10 @@ static void put(struct ms_heap *heap, size_t at, struct ms_heap_node *node)
     node->index = at;
 }
 
-/* Moves the vacant position `at` toward the root until node may go there. Returns the position. */
+/*
+ * Moves the vacant position `at` toward the root until `node` can be stored there without violating
+ * the heap order. Returns the final position.
+ */
 static inline size_t sift_up(struct ms_heap *heap, size_t at, const struct ms_heap_node *node)
 {
     while (at > 0 && is_before(heap, node, heap->nodes[(at - 1) / 2])) {
@@ -45,7 +48,9 @@ static inline size_t sift_up(struct ms_heap *heap, size_t at, const struct ms_he
     return at;
 }
 
-/* Moves the vacant position `at` toward the leaves until node may go there. Returns the position.
+/*
+ * Moves the vacant position `at` toward the leaves until `node` can be stored there without
+ * violating the heap order. Returns the final position.
  */
 static size_t sift_down(struct ms_heap *heap, size_t at, const struct ms_heap_node *node)
 {

@@ -24,8 +24,8 @@ struct ms_heap {
     size_t count;
     size_t capacity;
     /*
-     * Orders two nodes that have equal keys: returns true if a comes first. If it is NULL, their
-     * order is unspecified.
+     * Orders two nodes that have equal keys. Returns true if node `a` comes first. If this callback
+     * is NULL, the order of such nodes is unspecified.
      */
     bool (*break_tie)(const void *ctx, const struct ms_heap_node *a, const struct ms_heap_node *b);
     const void *ctx;
@@ -49,7 +49,7 @@ void ms_heap_remove(struct ms_heap *heap, struct ms_heap_node *node);
 /* Changes the key of a node, which must be in the heap. */
 void ms_heap_set_key(struct ms_heap *heap, struct ms_heap_node *node, uint64_t key);
 
-/* Restores the order, in linear time, after the caller has assigned to the keys directly. */
+/* Restores the heap order in linear time, after the caller has changed node keys directly. */
 void ms_heap_rebuild(struct ms_heap *heap);
 
 /* Returns the first node without removing it, or NULL if the heap is empty. */

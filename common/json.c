@@ -11,8 +11,9 @@
 /* ---- writing ---- */
 
 /*
- * Writes the replacement for the UTF-8 sequence at `at` to dst and returns its length. Returns 0 if
- * the character stands for itself. A length of 0 denotes an invalid byte.
+ * Writes the escaped form of the UTF-8 character at `at` to dst, and returns the number of bytes
+ * written. Returns 0 if the character needs no escaping. The `length` argument is the character's
+ * size in bytes, or 0 if `at` points to an invalid byte.
  */
 static size_t escape_character(const uint8_t *at, size_t length, enum ms_json_style style,
                                char dst[MS_JSON_ESCAPED_BYTES(1)])

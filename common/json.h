@@ -17,11 +17,15 @@
 /* Maximum length of len_bytes of text after escaping. The longest escape has the form \u001f. */
 #define MS_JSON_ESCAPED_BYTES(len_bytes) (6 * (len_bytes))
 
-/* The characters to escape. The output of every style decodes to the same string. */
+/* Selects which characters are escaped. The output of every style decodes to the same string. */
 enum ms_json_style {
     MS_JSON_MINIMAL,  /* quotes, backslashes and C0 control characters, as JSON requires */
-    MS_JSON_WITH_DEL, /* also DEL */
-    MS_JSON_TERMINAL, /* also DEL, C1 control characters and invalid bytes; a newline becomes \n */
+    MS_JSON_WITH_DEL, /* like MS_JSON_MINIMAL, but also escapes DEL */
+    /*
+     * like MS_JSON_WITH_DEL, but also escapes C1 control characters and invalid bytes; a newline
+     * becomes \n
+     */
+    MS_JSON_TERMINAL,
 };
 
 /*
@@ -56,7 +60,9 @@ static inline uint8_t ms_json_peek(struct ms_json_scanner *in)
     return in->at < in->end ? *in->at : 0;
 }
 
-/* Skips whitespace, then consumes `wanted`, which must not be 0. Returns false if it is not next.
+/*
+ * Skips whitespace, then consumes the byte `wanted`, which must not be 0. Returns false if the next
+ * byte is different.
  */
 static inline bool ms_json_accept(struct ms_json_scanner *in, uint8_t wanted)
 {

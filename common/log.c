@@ -23,12 +23,15 @@
 #include "common/json.h"
 #include "common/utf8.h"
 
-/* Must not exceed PIPE_BUF, so that writes to a pipe are atomic and lines do not interleave. */
+/*
+ * Maximum length of a log line. It must not exceed PIPE_BUF, so that writes to a pipe are atomic
+ * and lines do not interleave.
+ */
 #define LINE_BYTES 4096
 
 /*
- * Space reserved for ending a truncated line: a quote, the truncated field, a brace and the
- * newline.
+ * Space reserved for the end of a truncated line: a closing quote, the field truncated=true, a
+ * closing brace and the newline.
  */
 #define LINE_END_BYTES 32
 
@@ -53,7 +56,8 @@ void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_lev
     log_state.format = format;
     ms_log_set_level(level);
     /*
-     * The first time conversion may read time zone files, so do it before the process is sandboxed.
+     * Load the time zone files now, before the process is sandboxed. Otherwise the first conversion
+     * of a timestamp might try to read them.
      */
     tzset();
 }

@@ -58,9 +58,9 @@ static struct member_address *address_for(struct address_book *book, node_id id)
 }
 
 /*
- * Merges a member's advertised URL into contacts and returns the new count. If the member's
- * membership is newer than this node's, the advertised URL becomes the primary URL. Otherwise it
- * becomes the fallback URL.
+ * Adds the URL that a member advertised to the `contacts` list, and returns the list's new length.
+ * If the member knows a newer cluster configuration than this node, the advertised URL becomes the
+ * member's primary URL. Otherwise it becomes the fallback URL.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -136,8 +136,8 @@ void address_book_advertise(const struct address_book *book, node_id peer, raft_
     memcpy(control + ADDRESS_URL_AT, book->admission->own_url, url_bytes);
     memcpy(control + ADDRESS_URL_AT + url_bytes, book->client_urls, urls_bytes);
     /*
-     * A failure is ignored. A connection whose buffer cannot hold this message cannot hold Raft
-     * messages either, and will be closed.
+     * Ignore a send failure. If the connection's buffer cannot hold this message, it cannot hold
+     * Raft messages either, and the connection will be closed.
      */
     (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_ADDRESS, control,
                                      ADDRESS_URL_AT + url_bytes + urls_bytes);
@@ -193,7 +193,7 @@ static void broadcast_address(struct address_book *book, const struct member_add
         const node_id to = conf->members[i].id;
 
         if (to != book->admission->self && to != address->id) {
-            /* If this fails, the next gossip interval retries. */
+            /* If sending fails, the address is sent again in the next gossip interval. */
             (void)peers_network_send_control(book->network, to, PEERS_CONTROL_ADDRESS_GOSSIP,
                                              control,
 

@@ -15,7 +15,7 @@
 /* The peer URL and client URLs that a member advertised for itself. */
 struct member_address {
     node_id id; /* 0 if the slot is unused. */
-    /* Log index of the sender's membership at the time it sent the address. */
+    /* Log index of the cluster configuration that the member was using when it sent its address. */
     raft_index conf_index;
     char url[MS_PEER_URL_BYTES];
     char client_urls[MS_CLIENT_URLS_BYTES];
@@ -23,7 +23,8 @@ struct member_address {
 
 struct address_book {
     const struct peers_network *network;
-    const struct admission *admission;      /* Provides this node's id and URL, and the members. */
+    /* Provides this node's id and URL, and the list of cluster members. */
+    const struct admission *admission;
     char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
     struct member_address addresses[MS_STATUS_MEMBERS_MAX];
     struct ms_instant gossip_at; /* Time at which to send the next address gossip. */
@@ -34,9 +35,9 @@ void address_book_init(struct address_book *book, const struct ms_config *config
                        const struct peers_network *network, const struct admission *admission);
 
 /*
- * Drops the addresses of former members, tells the peer transport which members to connect to, and
- * publishes the advertised client URLs. conf_index is the log index of this node's membership. Call
- * this function after the membership or an address changes.
+ * Updates the address book after the membership or an address has changed. Drops the addresses of
+ * former members, tells the peer transport which members to connect to, and passes the advertised
+ * client URLs to the status page. conf_index is the log index of this node's cluster configuration.
  */
 void address_book_update(struct address_book *book, raft_index conf_index,
                          struct status_writer *status_writer);
@@ -44,7 +45,10 @@ void address_book_update(struct address_book *book, raft_index conf_index,
 /* Returns the client URLs that a member advertised, or "" if they are unknown. */
 const char *address_book_client_urls(struct address_book *book, node_id id);
 
-/* Sends this node's peer URL, client URLs and membership index to a newly connected peer. */
+/*
+ * Sends this node's peer URL, its client URLs and the log index of its cluster configuration to a
+ * newly connected peer.
+ */
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index);
 
 /*

@@ -49,8 +49,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if at least one voter is at the given disk space level or worse, and the remaining
- * connected voters do not form a quorum.
+ * Returns true if disk space at the given level blocks the quorum. That is the case when at least
+ * one voter is at that level or worse, and the remaining connected voters do not form a quorum.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -78,8 +78,8 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the best disk space level that all members of some quorum reach. The node must be the
- * leader.
+ * Returns the best disk space level for which some quorum has every member at that level or better.
+ * This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)
@@ -147,7 +147,11 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
     }
     raft_basic_status(raft, &basic);
     if (append->index > basic.last_index) {
-        return false; /* The core will reject this append, and the leader needs that rejection. */
+        /*
+         * The MsgApp starts beyond the end of the local log. Let the core reject the message,
+         * because the leader needs that rejection.
+         */
+        return false;
     }
     for (size_t i = 0; i < append->entries.count; i++) {
         const struct raft_entry *entry = &append->entries.entries[i];

@@ -34,16 +34,16 @@ struct disk_pressure {
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Best disk space level that all members of some quorum reach. Always MS_LOG_SPACE_OK unless
-     * this node is the leader.
+     * Best disk space level for which some quorum has every member at that level or better. Always
+     * MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
     enum ms_log_space_level sent_level;
     bool resend_level; /* True if sending the local level to a connected peer failed. */
     /*
-     * Total size of the entries that grow the store and were received since the local disk became
-     * low on space.
+     * Total size of the entries received since the local disk became low on space, counting only
+     * entries that grow the store.
      */
     uint64_t low_space_bytes;
     bool drops_appends; /* True while this follower drops appends for lack of disk space. */
@@ -57,19 +57,23 @@ void disk_pressure_init(struct disk_pressure *disk, node_id self,
                         const struct peers_network *network, const struct log_client *log);
 
 /*
- * Returns true if there is enough disk space to propose the command, both locally and, on a leader,
- * on a quorum.
+ * Returns true if there is enough disk space to propose the command. The local disk must have
+ * enough space. On a leader, so must the disks of a quorum.
  */
 bool disk_pressure_has_space(const struct disk_pressure *disk, const uint8_t *command,
                              size_t len_bytes);
 
-/* Returns true if the command must wait until storaged's write stall ends. */
+/*
+ * Returns true if the command must wait until storaged's write stall (a temporary shortage of disk
+ * space) ends.
+ */
 bool disk_pressure_write_stalled(const struct disk_pressure *disk, const uint8_t *command,
                                  size_t len_bytes);
 
 /*
- * Returns true if this follower must drop the MsgApp because of a write stall or low disk space.
- * The follower then falls behind, but keeps enough space to install a snapshot later.
+ * Returns true if this follower must drop the MsgApp because disk space is low or storaged has
+ * paused writes (a write stall). The follower then falls behind, but keeps enough space to install
+ * a snapshot later.
  */
 bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *raft,
                                 const struct membership *membership,
@@ -91,14 +95,21 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 void disk_pressure_update(struct disk_pressure *disk, const struct raft *raft, bool is_leader,
                           const struct ms_conf_state *conf);
 
-/* Sends the local level to a newly connected peer, unless the level is MS_LOG_SPACE_OK. */
+/*
+ * Sends the local disk space level to a newly connected peer, unless the level is MS_LOG_SPACE_OK.
+ */
 void disk_pressure_peer_connected(struct disk_pressure *disk, node_id peer);
 
-/* Records the level that a peer reported. Returns MS_EPROTO if the message is malformed. */
+/*
+ * Records the disk space level that a peer reported. Returns MS_EPROTO if the message is malformed.
+ */
 int disk_pressure_handle_report(struct disk_pressure *disk, node_id from, const uint8_t *data,
                                 size_t len_bytes);
 
-/* Clears a peer's recorded level. Call it when the peer is down or has reconnected. */
+/*
+ * Clears a peer's recorded disk space level. Call this function when the peer is down or has
+ * reconnected.
+ */
 void disk_pressure_clear_peer(struct disk_pressure *disk, node_id peer);
 
 #endif

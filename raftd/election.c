@@ -7,8 +7,8 @@
 #include "common/clock.h"
 
 /*
- * Number of election timeouts during which a node keeps retrying an early campaign (see
- * election.h).
+ * Number of election timeouts during which a node keeps retrying an early campaign, meaning a
+ * campaign that does not wait for the election timeout (see election.h).
  */
 #define EARLY_TIMEOUTS 2u
 
@@ -36,8 +36,9 @@ void election_start(struct election *election, enum election_history history, st
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
     }
     /*
-     * A previous leader and the first member of a new cluster campaign early, because no other node
-     * will campaign before the election timeout.
+     * A node that was the leader before the restart campaigns without waiting, and so does the
+     * first member of a new cluster. In both cases, no other node will campaign before the election
+     * timeout.
      */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);
@@ -67,7 +68,10 @@ void election_allow_retry(struct election *election)
     election->early_due = true;
 }
 
-/* Returns the number of voters that campaign before this node when peer is down. */
+/*
+ * Voters campaign one after another when the leader (`peer`) is down. Returns the number of voters
+ * whose turn comes before this node's.
+ */
 static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
                               node_id peer)
 {

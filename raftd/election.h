@@ -3,8 +3,8 @@
  * campaigns without waiting for the core's election timeout.
  *
  * A node campaigns early if it is the sole voter, if it was the leader before raftd restarted, if
- * it is the first member of a new cluster, or if its leader is down. It neither campaigns nor votes
- * while a leader lease may depend on it (read_lease.h).
+ * it is the first member of a new cluster, or if its leader is down. A node neither campaigns nor
+ * votes while a leader lease may depend on its promise not to vote (read_lease.h).
  */
 #ifndef METASTORE_RAFTD_ELECTION_H
 #define METASTORE_RAFTD_ELECTION_H
@@ -14,8 +14,8 @@
 
 struct election {
     /*
-     * The owner sets these input fields once and zeroes all other fields. The pointers are
-     * borrowed.
+     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct admission *admission;
@@ -23,24 +23,30 @@ struct election {
 
     node_id known_lead;                 /* Current leader, or 0 if none is known. */
     raft_term known_term;               /* Term of the last known leader. */
-    struct ms_instant lead_since;       /* Time at which known_lead became known. */
-    struct ms_instant leaderless_since; /* Time at which known_lead became 0. */
-    struct ms_instant early_from;       /* Start of the period in which the node campaigns early. */
-    struct ms_instant early_until;      /* End of the period in which the node campaigns early. */
+    struct ms_instant lead_since;       /* Time at which this node learned of the current leader. */
+    struct ms_instant leaderless_since; /* Time since which no leader has been known. */
+    /* Start of the period in which the node campaigns without waiting for the election timeout. */
+    struct ms_instant early_from;
+    /* End of the period in which the node campaigns without waiting for the election timeout. */
+    struct ms_instant early_until;
     /*
      * True if an event or tick has occurred since the last early campaign, so the node may campaign
      * again.
      */
     bool early_due;
-    /* Earliest time to vote or campaign. Until then, a leader lease may depend on this node. */
+    /*
+     * Earliest time at which this node may vote or campaign. Until then, a leader lease may depend
+     * on this node's promise not to vote.
+     */
     struct ms_instant can_vote_at;
 };
 
 /* What this node may have done before raftd started. */
 enum election_history {
-    ELECTION_WAS_LEADER,        /* The node was the leader in the current term. */
-    ELECTION_NEVER_FOLLOWED,    /* The node has never followed another node. */
-    ELECTION_MAY_HAVE_FOLLOWED, /* The node may have given a leader a lease guarantee. */
+    ELECTION_WAS_LEADER,     /* The node was the leader in the current term. */
+    ELECTION_NEVER_FOLLOWED, /* The node has never followed another node. */
+    /* The node may have promised a leader not to vote for another node (a lease guarantee). */
+    ELECTION_MAY_HAVE_FOLLOWED,
 };
 
 /* Sets the earliest times to vote and to campaign. Call it when the core is created. */
@@ -53,14 +59,15 @@ void election_start(struct election *election, enum election_history history,
 bool election_track_leader(struct election *election, struct ms_instant now);
 
 /*
- * Allows one more early campaign. Call it on every tick and new connection, because the peers may
- * have been unreachable during the last attempt.
+ * Allows one more campaign before the election timeout. Call this function on every tick and for
+ * every new connection, because the peers may have been unreachable during the last campaign.
  */
 void election_allow_retry(struct election *election);
 
 /*
- * Handles a peer whose address has no listener. Returns true if that peer is the leader and an
- * early campaign is now scheduled. The caller must then make the core forget the leader.
+ * Handles a peer that is down, meaning that nothing is listening at its address. Returns true if
+ * that peer is the leader and this node has scheduled a campaign before the election timeout. The
+ * caller must then make the core forget the leader.
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now);

@@ -50,13 +50,14 @@ static void check_leader(struct health *health, struct raft *raft)
     } else if (++health->silent_ticks > SILENT_TIMEOUTS * health->election_ticks) {
         ms_log(MS_LOG_WARN, "no messages received from the leader",
                MS_F_U64("leader", health->basic->lead), MS_F_U64("term", health->basic->term));
-        (void)raft_forget_leader(raft); /* If this fails, the next tick retries. */
+        /* If the core cannot forget the leader now, the next tick tries again. */
+        (void)raft_forget_leader(raft);
     }
 }
 
 /*
- * Returns true if entries are waiting for a quorum. Returns false if they are uncommitted only
- * because this node lags behind or its disk is stalled.
+ * Returns true if uncommitted entries are waiting for a quorum. Returns false if the entries are
+ * uncommitted only because this node lags behind or its disk is stalled.
  */
 static bool awaits_majority(const struct health *health)
 {
@@ -127,9 +128,10 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 }
 
 /*
- * Returns true if the leader of this term returned a read index below this node's earlier commit
- * index. Comparing terms cannot detect every divergence, because a cluster that was bootstrapped
- * twice reuses the same terms.
+ * Returns true if the leader of `term` lacks entries that are committed on this node. The evidence
+ * is a read index from that leader that is below the commit index this node had when the leader
+ * became known. Comparing terms cannot detect every divergence, because a cluster that was
+ * bootstrapped twice reuses the same terms.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {
@@ -140,7 +142,11 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
                                  raft_index applied)
 {
     if (message->term < health->basic->term) {
-        return true; /* The core responds to the stale leader with the current term. */
+        /*
+         * Let the message from a stale leader through, so that the core responds with the current
+         * term.
+         */
+        return true;
     }
     if (message->term == health->diverged_term) {
         return false;

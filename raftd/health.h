@@ -17,8 +17,8 @@ struct peer_contact {
 
 struct health {
     /*
-     * The owner sets these input fields once and zeroes all other fields. The pointers are
-     * borrowed.
+     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -30,7 +30,10 @@ struct health {
     bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
     uint64_t silent_ticks; /* Ticks since the last message from the leader. */
     raft_index commit;     /* Commit index at the last tick. */
-    /* Ticks for which entries were pending and the commit index did not advance. */
+    /*
+     * Number of ticks during which entries were waiting to be committed and the commit index did
+     * not advance.
+     */
     uint64_t waiting_ticks;
     raft_index leader_commit; /* Highest commit index that a leader has announced. */
     bool quorum_stalled;      /* True if waiting_ticks exceeds its limit. */
@@ -52,8 +55,9 @@ void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_
 void health_leader_changed(struct health *health);
 
 /*
- * Records that a message from a leader arrived. Returns false if the leader's history diverges from
- * this node's, in which case the core must not receive the message. applied is the applied index.
+ * Records that a message from a leader arrived. Returns false if the leader's log diverges from
+ * this node's log, in which case the core must not receive the message. `applied` is this node's
+ * applied index.
  */
 bool health_check_leader_message(struct health *health, const struct raft_message *message,
                                  raft_index applied);

@@ -1,5 +1,6 @@
 /*
- * Chooses the transferee and repeats the request until a transfer finishes or times out.
+ * Chooses the member that should become leader (the transferee), and repeats the request to
+ * campaign until the leadership transfer finishes or times out.
  */
 #include "raftd/leader_transfer.h"
 
@@ -117,7 +118,7 @@ static void request_transfer(struct leader_transfer *transfer, struct raft *raft
         rc = raft_transfer_leader(raft, to);
     }
     if (rc != MS_OK) {
-        return; /* The next tick retries. */
+        return; /* The transfer request failed. The next tick tries again. */
     }
     transfer->attempts = to == transfer->transferee && !exhausted ? transfer->attempts + 1 : 1;
     transfer->transferee = to;
@@ -139,7 +140,11 @@ static void advance_transfer(struct leader_transfer *transfer, struct raft *raft
     }
     if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL) {
-            end_transfer(transfer); /* Stay leader, because this node can still serve reads. */
+            /*
+             * Give up the transfer but remain the leader, because a node with a full disk can still
+             * serve reads.
+             */
+            end_transfer(transfer);
             return;
         }
         ms_log(MS_LOG_WARN, "stepping down as leader", MS_F_U64("term", transfer->basic->term),
@@ -219,8 +224,8 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * Repeat a transfer that the member service started. If memory is exhausted, the next tick
-         * retries.
+         * Resend the request for a leadership transfer that the member service started. If memory
+         * is exhausted, the next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

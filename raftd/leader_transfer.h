@@ -28,8 +28,8 @@ enum leader_transfer_reason {
 
 struct leader_transfer {
     /*
-     * The owner sets these input fields once and zeroes all other fields. The pointers are
-     * borrowed.
+     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -75,8 +75,8 @@ bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
  * Returns true if the local disk is full and a recent attempt to transfer leadership found no
- * member with more space. While this function returns false, a retried proposal may still reach
- * another leader.
+ * member with more space. A false result means that leadership may still move, so a retried
+ * proposal may reach another leader.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

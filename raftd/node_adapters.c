@@ -38,8 +38,8 @@ static bool is_established(void *ctx)
     struct raft_basic_status basic;
 
     /*
-     * Compare the terms, because lead_since refers to the previous leader until the first Ready
-     * after an election.
+     * Check that the recorded leader belongs to the current term. After an election, lead_since
+     * refers to the previous leader until the first Ready is processed.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&
@@ -94,7 +94,11 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     raft_basic_status(node->raft, &node->basic);
     if (removes_own_vote(node, change) &&
         leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
-        return MS_EDROPPED; /* The request is retried with the next leader. */
+        /*
+         * Leadership is being transferred first. The request to remove or demote this node is
+         * retried with the next leader.
+         */
+        return MS_EDROPPED;
     }
     return raft_propose_conf_change(node->raft, change);
 }
@@ -147,7 +151,10 @@ static int send_to_storaged(void *ctx, enum ms_ipc_type type, const void *body, 
 {
     struct raftd_node *node = ctx;
 
-    (void)body_bytes; /* The link knows the body size of each message type. */
+    /*
+     * body_bytes is not needed, because the IPC link derives the body size from the message type.
+     */
+    (void)body_bytes;
     if (!ms_link_is_open(&node->apply.link) || !node->apply.have_state) {
         return MS_EAGAIN;
     }
@@ -158,7 +165,10 @@ static void report_snapshot(void *ctx, node_id peer, bool failed)
 {
     struct raftd_node *node = ctx;
 
-    /* If this fails, the peer's next response updates its progress. */
+    /*
+     * If the core cannot take the report, the peer's next response updates that peer's replication
+     * progress.
+     */
     (void)raft_report_snapshot(node->raft, peer, failed);
 }
 
@@ -169,7 +179,8 @@ static int step_snapshot(void *ctx, const struct raft_message *message)
     int rc;
 
     /*
-     * Validate the membership first, because the core cannot undo a snapshot that it has accepted.
+     * Validate the membership in the snapshot first, because the core cannot undo a snapshot that
+     * it has accepted.
      */
     if (snapshot_conf_decode(message->snapshot, &membership) != MS_OK) {
         return MS_EINVAL;

@@ -91,8 +91,8 @@ static int check_consistency(struct raftd_node *node)
     raft_index applied = node->apply.applied;
 
     /*
-     * storaged installs any snapshot at the start of the log before it reports its state, so a gap
-     * is an error.
+     * If the log starts with a snapshot, storaged installs that snapshot before reporting its
+     * state. A gap between the state machine and the log is therefore an error.
      */
     if (applied > state->last_index || applied + 1 < state->first_index) {
         return raftd_node_fail(
@@ -118,8 +118,9 @@ static int check_consistency(struct raftd_node *node)
 
 /*
  * Returns the highest index known to be committed. The commit index in the log may be stale,
- * because a change of the commit index alone does not trigger a sync. The applied index and the
- * index published by the previous raftd incarnation are also committed.
+ * because a change of the commit index alone does not trigger a sync. Two other indexes are also
+ * known to be committed: the applied index, and the commit index that the previous raftd process
+ * wrote to the status page.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {
@@ -147,8 +148,8 @@ static bool was_removed(const struct raftd_node *node)
 
 /*
  * Returns true if the node may run with this data directory. The node must be a member or must
- * still be joining. If the node was removed and raftd has restarted since, raftd also runs so that
- * it can finish the graceful shutdown.
+ * still be joining. As an exception, a raftd that restarted after the node's removal may run, so
+ * that it can finish the graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -189,9 +190,10 @@ static void resume(struct raftd_node *node)
                                                   .commit = known_commit(node)};
     if (node->initial_hard.term < state->last_term) {
         /*
-         * Power failed after a leader's entries were written but before the following hard state
-         * was written. This node cast no vote in that term, because a vote would have been written
-         * earlier.
+         * The last entry has a higher term than the hard state. Power must have failed after a
+         * leader's entries were written but before the following hard state was written. This node
+         * cast no vote in the higher term, because a vote would have been written before the
+         * entries.
          */
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;

@@ -5,8 +5,8 @@
 #include "common/err.h"
 
 /*
- * Fraction of the voters' lease guarantee that the leader relies on. The rest is a margin for clock
- * drift.
+ * Fraction of the voters' lease guarantee (the time for which they promise not to vote for another
+ * node) that the leader relies on. The rest is a margin for clock drift.
  */
 #define DRIFT_NUMERATOR   9u
 #define DRIFT_DENOMINATOR 10u
@@ -19,8 +19,9 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
     memset(lease, 0, sizeof(*lease));
     lease->requester_id = requester_id;
     /*
-     * One tick is subtracted because the first tick may immediately follow the heartbeat. One more
-     * millisecond is subtracted for timer resolution.
+     * The lease guarantee is the election timeout minus one tick, because the first tick may
+     * immediately follow the leader's heartbeat. One more millisecond is subtracted for timer
+     * resolution.
      */
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }
@@ -37,7 +38,7 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
     }
     rc = raft_read_index(raft, id);
     if (rc == MS_EDROPPED || rc == MS_EFULL) {
-        return MS_OK; /* The next tick retries. */
+        return MS_OK; /* The core cannot accept the lease renewal now. The next tick tries again. */
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;

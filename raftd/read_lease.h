@@ -34,7 +34,10 @@
 
 struct read_lease_request {
     struct ms_instant sent_at;
-    /* Shortest guarantee received from any voter since the request was sent. */
+    /*
+     * Shortest lease guarantee (promise not to vote for another node) received from any voter since
+     * this renewal request was sent.
+     */
     uint64_t guarantee_ms;
 };
 
@@ -71,8 +74,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records the lease guarantee from a voter's heartbeat response. The core does not report which
- * responses formed the quorum, so every guarantee limits all outstanding requests.
+ * Records the lease guarantee (the time for which the voter will not vote for another node) from a
+ * voter's heartbeat response. The core does not report which responses formed the quorum, so each
+ * guarantee limits the lease from every outstanding renewal request.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

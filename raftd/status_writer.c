@@ -48,10 +48,11 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * Returns the commit index to publish. The status page outlives this process. After both raftd and
- * storaged restart, the published index serves as the commit index of the log on disk. A follower's
- * log may still end in entries from an older term that the leader has overwritten, so a follower
- * publishes only what is durable locally. A leader never overwrites entries.
+ * Returns the commit index to publish on the status page. The page outlives this process. After
+ * both raftd and storaged restart, the published index serves as the commit index of the log on
+ * disk. A follower's log on disk may still end in entries from an older term that the leader has
+ * overwritten. A follower therefore publishes only an index that is durable locally. A leader needs
+ * no such limit, because it never overwrites entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -59,7 +60,10 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
     if (basic->state == RAFT_STATE_LEADER || basic->commit <= inputs->durable_index) {
         return basic->commit;
     }
-    /* Installing a snapshot replaces the whole log, but the published index must not decrease. */
+    /*
+     * Installing a snapshot replaces the whole log, but the commit index on the status page must
+     * not decrease.
+     */
     return inputs->durable_index > published ? inputs->durable_index : published;
 }
 
@@ -112,9 +116,9 @@ void status_writer_update(struct status_writer *status_writer,
     /*
      * A sole voter serves reads without a ReadIndex request, under two conditions. First, an entry
      * from its current term must be committed. Until then, writes acknowledged before a restart may
-     * be above its commit index. Second, the state machine must have applied the latest membership
-     * change. Until then, a former member may have acknowledged writes that are not yet applied
-     * here.
+     * be above the node's commit index. Second, the state machine must have applied the latest
+     * membership change. Until then, a former member may have acknowledged writes that are not yet
+     * applied here.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

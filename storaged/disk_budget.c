@@ -58,8 +58,9 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes. RocksDB's automatic compactions also reclaim the space of compacted
- * history, so only growth beyond needed_bytes counts as reclaimable.
+ * Updates needed_bytes, the engine's peak size without compacted history. Only growth beyond that
+ * size counts as reclaimable, because RocksDB's automatic compactions also reclaim the space of
+ * compacted history.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -78,8 +79,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable space is at least the manual compaction threshold multiplied by
- * `times`.
+ * Returns true if the reclaimable disk space has reached a multiple of the threshold for a manual
+ * compaction. `times` is the multiplier.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -128,7 +129,7 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 /*
  * Returns the disk space that the log must leave free. While a snapshot is being written, this is
  * the sum of two amounts. The first is the unwritten part of that snapshot. The second is the size
- * of the next snapshot minus the space that will be freed.
+ * of the next snapshot minus the space that the current snapshot will free.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -138,7 +139,10 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
         struct engine_stats stats;
 
         engine_stats(budget->options.engine, &stats);
-        /* The RocksDB log already leaves stats.reserve_bytes free by itself. */
+        /*
+         * The RocksDB log store already leaves stats.reserve_bytes free, so add that amount only
+         * for the WAL log store.
+         */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
     }
@@ -180,8 +184,8 @@ static void measure_log(struct disk_budget *budget)
 }
 
 /*
- * Restarts the growth measurement at entry `since`. baseline_bytes is the amount of log that
- * already follows that entry.
+ * Restarts the measurement of log growth at the entry with index `since`. baseline_bytes is the
+ * size of the log data that already follows that entry.
  */
 static void measure_from(struct disk_budget *budget, raft_index since, uint64_t baseline_bytes)
 {
@@ -191,8 +195,9 @@ static void measure_from(struct disk_budget *budget, raft_index since, uint64_t 
 }
 
 /*
- * Sets the log growth limit. The limit is proportional to the state size, because each snapshot
- * rewrites the whole state. It is capped so that both the log and the snapshot fit on disk.
+ * Sets the amount by which the log may grow before a snapshot or flush is due. The limit is
+ * proportional to the state size, because each snapshot rewrites the whole state. The limit is
+ * capped so that both the log and the snapshot fit on disk.
  */
 static void update_growth_limit(struct disk_budget *budget)
 {
@@ -262,7 +267,10 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         return false;
     }
     if (is_on_disk(budget)) {
-        /* a snapshot being sent to a follower delays log compaction */
+        /*
+         * allow more log growth, because a snapshot that is being sent to a follower delays log
+         * compaction
+         */
         due = max(due, budget->needed_bytes);
     } else if (grown > 0) {
         /* a workload that only adds keys or retained history never stalls */
@@ -313,7 +321,11 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->kept_at_newest = budget->pending.kept_bytes;
         budget->history_in_newest = budget->pending.history_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
-        budget->pending.log_bytes = 0; /* the log thread compacts the log before its next append */
+        /*
+         * stop counting the log that the snapshot covers, because the log thread compacts it before
+         * the next append
+         */
+        budget->pending.log_bytes = 0;
         budget->newest_content_known = true;
         update_growth_limit(budget);
     }

@@ -22,8 +22,8 @@
 /*
  * A snapshot or flush is due when the log has grown by DISK_BUDGET_LOG_FACTOR times the size of the
  * last snapshot, and by at least DISK_BUDGET_LOG_BYTES. That minimum exists because small log
- * batches are mostly padding. On a nearly full disk the threshold drops to half of the available
- * space, but never below DISK_BUDGET_LOG_BYTES_MIN.
+ * writes consist mostly of padding. On a nearly full disk the threshold drops to half of the
+ * available space, but never below DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
 #define DISK_BUDGET_LOG_BYTES     (UINT64_C(32) << 20)
@@ -43,8 +43,8 @@
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra space reserved for entries that the log still accepts while it is low on disk space:
- * proposals in flight and, on a follower, entries from the leader. These entries enlarge the next
+ * Extra disk space reserved for entries that the log still accepts while space is low. These are
+ * proposals in flight and, on a follower, entries from the leader. Such entries enlarge the next
  * snapshot.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
@@ -66,8 +66,8 @@
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * A write stall begins at this multiple of the threshold that triggers a snapshot, a flush or a
- * manual compaction.
+ * Writes are paused (a write stall) when usage reaches this multiple of the threshold that triggers
+ * a snapshot, a flush or a manual compaction.
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -89,7 +89,7 @@ struct disk_budget_options {
 struct disk_budget_log_growth {
     raft_index since;
     uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
-    uint64_t bytes;          /* growth at the last measurement */
+    uint64_t bytes;          /* log growth in bytes at the last measurement */
     /* Applied index at the last measurement. */
     raft_index measured_at_index;
     uint64_t measured_at_bytes; /* applier_bytes() at the last measurement */
@@ -129,8 +129,8 @@ struct disk_budget {
     struct disk_budget_pending_snapshot pending;
     uint64_t reserve_bytes; /* value last passed to log_store_reserve() */
     /*
-     * a manual compaction has started since initialization; until then, the amount of dead history
-     * is unknown
+     * a manual compaction has started since initialization; until then, the disk space that
+     * compacted history occupies is unknown
      */
     bool has_compacted;
     /* total history dropped when the last manual compaction started */
@@ -144,7 +144,7 @@ struct disk_budget {
     uint64_t dropped_at_finished_compaction;
     /*
      * peak size of an on-disk engine since the last completed manual compaction, not counting
-     * compacted history
+     * history that has already been compacted
      */
     uint64_t needed_bytes;
 };
@@ -158,8 +158,8 @@ void disk_budget_init(struct disk_budget *budget, const struct disk_budget_optio
                       const struct snapshot_file *newest, raft_index durable_index);
 
 /*
- * Updates the measurements and the disk space that the log must leave free. Call it after each
- * batch. Most calls are cheap.
+ * Updates the size measurements and the disk space that the log must leave free. Call this function
+ * after each applied batch of entries. Most calls are cheap.
  */
 void disk_budget_update(struct disk_budget *budget);
 
@@ -182,7 +182,7 @@ bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
  * Returns true if a snapshot much larger than the current state may exist. Such a snapshot is kept,
- * and sent to followers, as long as the log is contiguous with it.
+ * and sent to followers, as long as the log still contains the entries that follow the snapshot.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);
@@ -203,8 +203,9 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
 void disk_budget_compaction_started(struct disk_budget *budget);
 
 /*
- * Checks whether the last manual compaction freed less than half of the expected space. If so, uses
- * up one retry and returns the expected number of bytes. Returns 0 if no retry is due.
+ * Checks whether the last manual compaction freed less than half of the expected space. If so,
+ * counts one retry and returns the number of bytes that the compaction was expected to free.
+ * Returns 0 if no retry is due.
  */
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget);
 

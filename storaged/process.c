@@ -45,7 +45,8 @@ static void fail(struct process *process, int exit_status, const struct ms_err *
 static void on_busy(uv_idle_t *handle);
 
 /*
- * Updates the timers, or exits, according to the status from store_node_run() or store_node_tick().
+ * Acts on the status returned by store_node_run() or store_node_tick(): updates the timers, or
+ * makes the process exit.
  */
 static void after_run(struct process *process, int rc, const struct ms_err *err)
 {
@@ -126,13 +127,18 @@ static void on_peer_down(void *ctx, const struct ms_control_peer_down *down)
 
 static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *err)
 {
-    (void)config; /* the node already points to the updated configuration */
+    /*
+     * the argument is not needed, because the store node already holds a pointer to the updated
+     * configuration
+     */
+    (void)config;
     return store_node_reload(((struct process *)ctx)->node, err);
 }
 
 /*
- * Reports immediately that draining is complete. storaged has nothing of its own to drain, because
- * it only processes work that the other workers have already accepted.
+ * Handles the supervisor's request to drain (finish pending work before shutdown) by reporting
+ * completion immediately. storaged has nothing of its own to drain, because it only processes work
+ * that the other workers have already accepted.
  */
 static void on_drain(void *ctx)
 {
@@ -305,8 +311,8 @@ static void run(struct process *process)
     }
     ms_worker_set_handlers(process->worker, &handlers, process);
     /*
-     * Dispatch the messages that arrived before the supervisor's GO message. They are already
-     * queued in the ms_worker, so they do not make the control channel readable.
+     * Dispatch the control messages that arrived before the supervisor's GO message. These messages
+     * are already queued in struct ms_worker, so they do not make the control channel readable.
      */
     ms_worker_dispatch(process->worker);
     ms_worker_ready(process->worker);

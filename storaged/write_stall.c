@@ -1,5 +1,5 @@
 /*
- * Write stalls: decides whether writes are accepted, stalled or rejected.
+ * Write stalls: decides whether writes are accepted, stalled (delayed) or rejected.
  *
  * Writes stall while the checkpointer reports that snapshots, flushes or compactions have fallen
  * too far behind. Writes also stall when the disk fills up while existing data is being
@@ -48,8 +48,8 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Records whether the Raft log rejects writes: updates the metric, and logs each transition for the
- * operator. The log thread notifies raftd separately.
+ * Records whether writes are rejected because the Raft log has no disk space. Updates the metric,
+ * and logs each transition for the operator. The log thread notifies raftd separately.
  */
 static void set_log_rejects(struct store_node *node, bool rejects)
 {
@@ -66,8 +66,9 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if writes should stall instead of being rejected when the disk is full. The result
- * also applies if the disk fills up before the next call.
+ * Returns true if writes should stall instead of being rejected when the disk is full. If the disk
+ * is not full now, the result applies in case the disk fills up before this function is called
+ * again.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

@@ -2,8 +2,8 @@
  * Receives and handles the messages that workers send on their control sockets.
  *
  * The supervisor does not trust workers. A worker is replaced if it sends a message that is invalid
- * for its role or state. It is also replaced if it reports a fault in another worker to which it
- * has no link.
+ * for its role or state. A worker is also replaced if it reports a fault in another worker, but the
+ * two workers have no IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -14,7 +14,8 @@
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
 
-#define CONTROL_BATCH 64 /* Maximum number of messages read from one worker per call. */
+/* Maximum number of messages read from one worker in one call to control_messages_receive(). */
+#define CONTROL_BATCH 64
 
 static void on_protocol_error(struct worker *worker, const char *what)
 {
@@ -39,7 +40,11 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     switch (worker->state) {
     case WORKER_STARTING:
         break;
-    case WORKER_STOPPING: /* STOP was sent while the worker was starting. */
+    /*
+     * This state is valid here, because STOP may have been sent while the worker was still
+     * starting.
+     */
+    case WORKER_STOPPING:
         return;
     case WORKER_WAITING:
     case WORKER_RUNNING:
@@ -245,7 +250,8 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         /*
          * End of file or a fatal error. Stop polling, or the event loop would spin. A worker that
-         * closed its socket but is still running will miss its ping and be replaced.
+         * closed its socket but is still running will fail to respond to the next ping and be
+         * replaced.
          */
         worker_stop_listening(worker);
         if (rc != MS_EPEER) {

@@ -16,7 +16,8 @@ static bool is_pinged(const struct worker *worker)
 /*
  * Replaces a starting or stopping worker that has been suspended (for example by SIGSTOP) for
  * longer than the liveness deadline. Such workers are not pinged and have long deadlines, because
- * loading or flushing data can be slow. This check uses the process state in /proc instead.
+ * loading or flushing data can be slow. Instead of pings, this check uses the process state in
+ * /proc.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {
@@ -42,8 +43,8 @@ static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_
 }
 
 /*
- * Extends the startup deadline as long as the worker keeps using CPU time, because replaying a
- * large log can take arbitrarily long.
+ * Extends a worker's startup deadline as long as the worker keeps using CPU time, because replaying
+ * a large log can take arbitrarily long.
  */
 static void check_start(struct supervisor *s, struct worker *worker)
 {

@@ -21,8 +21,8 @@
 
 /* Whether send_state() waits when the service manager's socket is full. */
 enum urgency {
-    BEST_EFFORT, /* Never waits. */
-    REQUIRED,    /* Waits for up to REQUIRED_TIMEOUT_S. */
+    BEST_EFFORT, /* send_state() never waits. */
+    REQUIRED,    /* send_state() waits for up to REQUIRED_TIMEOUT_S seconds. */
 };
 
 /*
@@ -46,7 +46,7 @@ static int send_state(const char *state, enum urgency urgency, struct ms_err *er
         return ms_err_set(err, MS_EINVAL, 0, "NOTIFY_SOCKET %s is not supported", path);
     }
     memcpy(address.sun_path, path, path_bytes + 1);
-    if (path[0] == '@') { /* Abstract socket name. */
+    if (path[0] == '@') { /* A leading '@' denotes a socket in the abstract namespace. */
         address.sun_path[0] = '\0';
     } else {
         path_bytes++; /* Include the terminating NUL. */
@@ -72,7 +72,7 @@ int notify_reloading(struct ms_err *err)
 {
     char state[96];
 
-    /* The timestamp lets systemd distinguish this reload from an earlier READY. */
+    /* The timestamp lets systemd distinguish this reload from an earlier READY=1 notification. */
     (void)snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%" PRIu64,
                    ms_clock_monotonic_us());
     return send_state(state, REQUIRED, err);

@@ -2,8 +2,8 @@
  * Reports the node's state to the service manager, using the sd_notify protocol.
  *
  * Each function that sends a notification returns MS_OK on success, and also if NOTIFY_SOCKET is
- * not set. It returns MS_EAGAIN if the service manager's socket is full, and MS_EIO or MS_EINVAL if
- * the socket cannot be reached.
+ * not set. The function returns MS_EAGAIN if the service manager's socket is full, and MS_EIO or
+ * MS_EINVAL if the socket cannot be reached.
  */
 #ifndef METASTORE_SUPERVISOR_NOTIFY_H
 #define METASTORE_SUPERVISOR_NOTIFY_H
@@ -25,8 +25,8 @@ int notify_stopping(struct ms_err *err);
 int notify_watchdog(struct ms_err *err);
 
 /*
- * Asks the service manager to allow timeout_ms more, counted from now, for startup or shutdown.
- * Never blocks.
+ * Asks the service manager to extend the startup or shutdown timeout to timeout_ms from now. Never
+ * blocks.
  */
 int notify_extend(uint64_t timeout_ms, struct ms_err *err);
 

@@ -25,8 +25,8 @@ static size_t count_running(const struct supervisor *s)
 }
 
 /*
- * Sends the status line. If the service manager's socket is full, the liveness timer retries later
- * with an up-to-date status.
+ * Sends the node's status line to the service manager. If the service manager's socket is full, the
+ * periodic liveness timer retries later with an up-to-date status.
  */
 void service_status_send(struct supervisor *s)
 {

@@ -37,7 +37,10 @@ static inline int engine_hash_record(void *ctx, const uint8_t *name, size_t name
     return MS_OK;
 }
 
-/* Hashes the current leases, attachments and alarms. These records have no history. */
+/*
+ * Hashes the current leases, the attachments of keys to leases, and the alarms. These records have
+ * no history.
+ */
 static inline int engine_hash_records(struct engine *engine, XXH3_state_t *state,
                                       struct ms_err *err)
 {
@@ -53,7 +56,8 @@ static inline int engine_hash_records(struct engine *engine, XXH3_state_t *state
 
 /*
  * Hashes all live keys at a revision, in key order. Equal states give equal hashes on every engine.
- * For revision 0 (the newest), the hash also covers leases, their attachments and alarms.
+ * For revision 0 (the newest), the hash also covers leases, the attachments of keys to leases, and
+ * alarms.
  */
 static inline int engine_hash(struct engine *engine, uint64_t revision, uint64_t *out,
                               struct ms_err *err)

@@ -3,8 +3,8 @@
  *
  * The kernel can reuse an ephemeral port for another test or an outgoing connection, either before
  * the node binds it or while the node is down. Ports are therefore chosen below the ephemeral
- * range. Tests reserve them by binding an abstract Unix socket name, which the kernel releases when
- * the process exits.
+ * range. A test reserves a port by binding an abstract Unix socket name, which the kernel releases
+ * when the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H

@@ -4,7 +4,7 @@
  */
 #include "apid/console/files.h"
 
-/* X(name, extension, type) */
+/* The embedded files. Each entry has the form X(name, extension, type). */
 #define FILES(X)            \
     X(icon, svg, SVG)       \
     X(base, css, CSS)       \

@@ -39,8 +39,8 @@ static enum state expect(char byte, char expected, enum state next)
 }
 
 /*
- * Skips one byte of a line whose content is ignored, and returns the next state: `end` for a CR, or
- * `same` for any other valid byte.
+ * Skips one byte of a line whose content is ignored. Returns the next decoder state: the `end`
+ * argument after a CR, or the `same` argument after any other valid byte.
  */
 static enum state skip(char byte, enum state same, enum state end)
 {
@@ -51,8 +51,8 @@ static enum state skip(char byte, enum state same, enum state end)
 }
 
 /*
- * Parses a byte after the size digits. Whitespace is allowed (RFC 9112 7.1.1), but only an
- * extension or CRLF may follow it.
+ * Parses a byte that follows the hex digits of a chunk size. Whitespace is allowed there (RFC 9112
+ * 7.1.1), but must be followed by a chunk extension or CRLF.
  */
 static enum state parse_size_end(char byte)
 {

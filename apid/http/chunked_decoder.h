@@ -25,7 +25,7 @@ struct phr_chunked_decoder {
      * bytes instead.
      */
     size_t bytes_left_in_chunk;
-    /* Set by libh2o and ignored here, because trailers are always consumed. */
+    /* libh2o sets this field. This decoder ignores the field and always consumes trailers. */
     char consume_trailer;
     char _hex_count; /* Number of bytes read so far from the chunk-size line. */
     char _state;

@@ -22,8 +22,8 @@ void http_refresh_poll(h2o_socket_t *socket);
 void http_linger_on_close(struct http_connection *connection);
 
 /*
- * Returns the phase (idle, arriving or responding) of a non-multiplexed connection, based on the
- * state of its socket.
+ * Returns the phase (idle, receiving a request or responding) of a connection that is not using
+ * HTTP/2, based on the state of its socket.
  */
 enum http_phase http_connection_phase(const struct http_connection *connection);
 

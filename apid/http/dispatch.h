@@ -7,8 +7,8 @@
 #include "apid/http/private.h"
 
 /*
- * Dispatches a request to the on_request callback, unless CORS handling has already responded to
- * the request. The request counts as an open exchange until its response ends.
+ * Passes a request to the on_request callback, unless the CORS check has already sent a response.
+ * http_open_exchanges() counts the request until its response ends.
  */
 void http_dispatch(struct http_exchange *exchange, const struct request_input *input);
 
@@ -22,8 +22,8 @@ void http_queue_on_sent(struct http_exchange *exchange);
 void http_run_on_sent(struct http_server *server);
 
 /*
- * If a streaming response has been stalled for options.stall_timeout_ms, drops its queued chunks,
- * calls on_stalled and returns true.
+ * Checks whether a streaming response has been stalled for options.stall_timeout_ms. If so, drops
+ * the response's queued chunks, calls on_stalled and returns true.
  */
 bool http_end_stalled(struct http_exchange *exchange, uint64_t stalled_ms);
 

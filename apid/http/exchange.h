@@ -29,7 +29,8 @@ bool http_is_head(struct http_exchange *exchange);
 
 /*
  * Returns the value of the first request header called `name`, which must be lowercase. The data
- * pointer is NULL if the header is absent. The value is valid as long as the request input.
+ * pointer is NULL if the header is absent. The value stays valid for as long as the request's
+ * struct request_input does.
  */
 struct request_text http_header(struct http_exchange *exchange, const char *name);
 
@@ -73,12 +74,13 @@ struct http_stream_events {
      * unconsumed bytes exceed the body size limit.
      */
     size_t (*on_body)(void *memory, const uint8_t *body, size_t len_bytes, bool is_last);
-    /* Called when all queued output has been passed on for transmission. May be NULL. */
+    /* Called when all queued response data has been passed on for transmission. May be NULL. */
     void (*on_sent)(void *memory);
     /*
      * Called when the client has read nothing for options.stall_timeout_ms. Chunks whose
-     * transmission has not started are dropped, and the callback should end the call with an error.
-     * If the callback is NULL, the send timeout later ends the call without an error message.
+     * transmission has not started are dropped. The callback should end the streaming call with an
+     * error. If the callback is NULL, the streaming call ends later, without an error message, when
+     * the send timeout expires.
      */
     void (*on_stalled)(void *memory);
     /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
@@ -93,16 +95,16 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Reports how many request bytes the caller still buffers after its on_body callback has consumed
- * them. These bytes count toward the limit on request bodies. The stream's HTTP/2 flow control
- * window is not replenished until the count returns to 0.
+ * Tells the HTTP layer how many request bytes the caller has accepted in its on_body callback but
+ * still holds in memory. These bytes count toward the memory limit on request bodies. The stream's
+ * HTTP/2 flow control window is not replenished until the caller reports 0 bytes.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 
 /*
- * Starts checking for a client disconnect on HTTP/1.1. Without this call, on_gone is called only
- * after the first chunk has been sent. Use this function for a streaming call that may wait a long
- * time before sending anything.
+ * Starts checking for a client disconnect on HTTP/1.1. Otherwise, a disconnect triggers on_gone
+ * only after the first response chunk has been sent. Use this function for a streaming call that
+ * may wait a long time before sending anything.
  */
 void http_detect_disconnect(struct http_exchange *exchange);
 
@@ -131,8 +133,8 @@ void http_send_chunk(struct http_exchange *exchange, const struct response *head
 size_t http_unsent(struct http_exchange *exchange);
 
 /*
- * Ends a streaming response and the exchange. Only the trailers of `end` are used. If the call has
- * not sent a chunk yet, use http_respond() instead.
+ * Ends a streaming response and its exchange. All fields of the `end` argument except the trailers
+ * are ignored. If no chunk has been sent yet, use http_respond() instead.
  */
 void http_end(struct http_exchange *exchange, const struct response *end);
 

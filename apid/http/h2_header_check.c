@@ -8,7 +8,8 @@
 #include "apid/http/request.h"
 #include "common/decimal.h"
 
-#define LENGTH_DIGITS_MAX 18 /* Keeps Content-Length below 2^63. */
+/* Maximum number of digits in Content-Length, which keeps the value below 2^63. */
+#define LENGTH_DIGITS_MAX 18
 
 /* Headers that may appear at most once in a request. */
 #define METHOD    1u
@@ -18,7 +19,7 @@
 #define HOST      16u
 #define LENGTH    32u
 #define ONCE      (METHOD | SCHEME | PATH | AUTHORITY | HOST | LENGTH)
-/* Other properties of the request that validation tracks. */
+/* Further flag bits, which record other properties of the request during header validation. */
 #define REGULAR   64u  /* A regular header was seen, so no pseudo-header may follow. */
 #define CONNECT   128u /* The method is CONNECT. */
 #define OPTIONS   256u

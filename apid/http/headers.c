@@ -7,7 +7,8 @@
 
 #include "common/decimal.h"
 
-#define ETAG_BYTES_MAX 22 /* The digits of a 64-bit revision plus two quotes. */
+/* Maximum length of an ETag: the digits of a 64-bit revision plus two quotes. */
+#define ETAG_BYTES_MAX 22
 
 /*
  * Parses a grpc-timeout value, which is up to 8 digits followed by a unit letter. Returns the
@@ -137,11 +138,14 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers, const struct
         h2o_add_header(pool, headers, H2O_TOKEN_CACHE_CONTROL, NULL,
                        H2O_STRLIT("max-age=31536000, immutable"));
     } else if (response->status != 204 && response->type != RESPONSE_GRPC) {
-        /* Without this header, caches may choose their own expiration time (RFC 9111 4.2.2). */
+        /*
+         * Without a Cache-Control header, caches may choose their own expiration time (RFC 9111
+         * 4.2.2).
+         */
         h2o_add_header(pool, headers, H2O_TOKEN_CACHE_CONTROL, NULL, H2O_STRLIT("no-cache"));
     }
     if (response->type == RESPONSE_EVENTS) {
-        /* Prevent nginx from buffering the events. */
+        /* Prevent an nginx proxy from buffering the server-sent events. */
         h2o_add_header_by_str(pool, headers, H2O_STRLIT("x-accel-buffering"), 0, NULL,
                               H2O_STRLIT("no"));
     }

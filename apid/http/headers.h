@@ -1,5 +1,6 @@
 /*
- * Converts between libh2o's header lists, which both HTTP versions use, and apid's structs.
+ * Converts between libh2o's header lists and apid's structs. Both HTTP/1 and HTTP/2 use these
+ * header lists.
  */
 #ifndef METASTORE_APID_HTTP_HEADERS_H
 #define METASTORE_APID_HTTP_HEADERS_H

@@ -21,8 +21,8 @@
 #include "common/clock.h"
 
 /*
- * Limit on a stream's unsent bytes in the kernel (TCP_NOTSENT_LOWAT). With a larger buffer, a slow
- * client would appear stalled.
+ * Limit on the bytes of a streaming response that may wait unsent in the kernel
+ * (TCP_NOTSENT_LOWAT). With a higher limit, a slow client would appear stalled.
  */
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
@@ -33,8 +33,9 @@
 #define READ_AHEAD_BYTES_MAX 65536
 
 /*
- * A body that exceeds the limit by up to this many bytes is read completely, and the API front end
- * rejects it. For a larger body, libh2o responds with 413 and closes the connection.
+ * If a request body exceeds the size limit by at most this many bytes, libh2o reads the whole body
+ * and the API front end rejects the request. For a larger body, libh2o responds with 413 and closes
+ * the connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
@@ -68,14 +69,14 @@ struct http1_exchange {
     struct http_exchange base;
     h2o_req_t *request;
     /*
-     * Original input buffer, which holds the request while further input is read into a separate
-     * buffer. Otherwise NULL.
+     * libh2o's original input buffer, which holds the current request while further input is read
+     * into a separate buffer. NULL if no separate buffer is in use.
      */
     h2o_buffer_t *request_buffer;
     h2o_generator_t generator;
     bool detects_disconnect;
     bool has_begun;
-    bool is_sending; /* The first chunk in the queue is being written. */
+    bool is_sending; /* The first chunk in the send queue is being written to the socket. */
     bool has_ended;
     bool client_disconnected; /* The client has closed the connection. */
 };
@@ -98,7 +99,10 @@ static enum framing_defect framing_of(h2o_req_t *request)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-/* Gives libh2o its original input buffer back, with any read-ahead data appended. */
+/*
+ * Returns the original input buffer to libh2o, after appending any input that arrived while the
+ * request was in progress.
+ */
 static void restore_request_buffer(h2o_socket_t *socket, h2o_buffer_t *request_buffer)
 {
     h2o_buffer_t *read_ahead = socket->input;
@@ -155,7 +159,11 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
 
     track(exchange);
     if (socket->input->size > exchange->request->entity.len + READ_AHEAD_BYTES_MAX) {
-        return; /* Reading ahead for every pipelined request would grow the buffer without bound. */
+        /*
+         * Do not read more input now. Doing so for every pipelined request would grow the input
+         * buffer without bound.
+         */
+        return;
     }
     if (exchange->request_buffer == NULL) {
         exchange->request_buffer = socket->input;
@@ -165,8 +173,8 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
 }
 
 /*
- * Stops reading ahead when the next request or the end of input arrives. libh2o handles both cases
- * after the current response is sent.
+ * Stops reading from the socket if the next request or the end of input arrives during the current
+ * request. libh2o handles both cases after the current response is sent.
  */
 static void on_read_ahead(h2o_socket_t *socket, const char *error)
 {
@@ -371,7 +379,8 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
         return;
     }
     exchange->client_disconnected = true;
-    if (!exchange->has_begun) { /* libh2o cannot end a request that has no response. */
+    /* Start a response first, because libh2o cannot end a request that has no response. */
+    if (!exchange->has_begun) {
         begin(exchange, &(struct response){.status = 408});
     }
     if (!exchange->is_sending) {
@@ -410,7 +419,7 @@ static void end_response(struct http_exchange *base, const struct response *end)
 {
     struct http1_exchange *exchange = (struct http1_exchange *)base;
 
-    (void)end; /* Trailers are not sent. */
+    (void)end; /* Trailers are not sent over HTTP/1. */
     exchange->has_ended = true;
     send_next(exchange);
 }
@@ -422,7 +431,10 @@ static void send_replaced(h2o_ostream_t *self, h2o_req_t *request, h2o_iovec_t *
 {
     struct replaced_body *replaced = (struct replaced_body *)self;
 
-    /* A HEAD response has no buffers. libh2o sends every error body in a single call. */
+    /*
+     * Replace libh2o's error body, which always arrives in a single call. For a HEAD response,
+     * libh2o passes no buffers, so no body is sent.
+     */
     (void)buffers;
     h2o_ostream_send_next(self, request, &replaced->body, buffer_count > 0 ? 1 : 0, state);
 }
@@ -433,8 +445,8 @@ static bool is_apid_response(const h2o_req_t *request)
 }
 
 /*
- * Converts the errors that libh2o generates before dispatch (such as 400, 413 and 417) to apid's
- * JSON format.
+ * Converts libh2o's own error responses (such as 400, 413 and 417) to apid's JSON format. libh2o
+ * generates these errors before a request reaches apid's handlers.
  */
 static void on_setup_ostream(h2o_filter_t *self, h2o_req_t *request, h2o_ostream_t **slot)
 {
@@ -480,7 +492,7 @@ static bool is_idle(const struct http_connection *connection)
 
 /*
  * Asks the connection to close. HTTP_CLOSE_ANNOUNCE and HTTP_CLOSE_GRACE_OVER need no action,
- * because libh2o adds "Connection: close" to responses during a drain.
+ * because libh2o adds "Connection: close" to responses during a graceful shutdown.
  */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
@@ -493,8 +505,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * The socket may be reading ahead while a request is in progress, so reading does not imply
-     * that a new request is arriving.
+     * apid may keep reading from the socket while a request is in progress. An active read
+     * therefore does not imply that a new request is arriving.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -545,8 +557,9 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Rejects the request to free memory if it meets the eviction criteria. Once memory usage is within
- * the limit, returns nonzero to stop the iteration.
+ * Frees memory by rejecting an incomplete request with 503, if the request exceeds the size and age
+ * limits in the struct http_usage at `ctx`. Returns nonzero once total memory usage is within its
+ * limit, which stops libh2o's loop over the requests.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {
@@ -586,13 +599,16 @@ void http1_setup(struct http_server *server)
     h2o_pathconf_t *path;
 
     h2o_config_init(config);
-    /* set_headers() adds the Server header, which avoids a printf in libh2o. */
+    /*
+     * Leave libh2o's server name empty. set_headers() adds the Server header instead, which avoids
+     * a printf call in libh2o.
+     */
     config->server_name = h2o_iovec_init(H2O_STRLIT(""));
     config->max_request_entity_size = server->options.body_max + BODY_SLACK_BYTES;
     config->http1.upgrade_to_http2 = 0; /* libh2o's HTTP/2 is not used; see negotiate.c. */
     /*
-     * Register only the fallback path. apid parses the raw path itself, because libh2o's path
-     * normalization would alter keys.
+     * Register a single catch-all handler for all URL paths. apid parses the raw path itself,
+     * because libh2o's path normalization would alter keys.
      */
     path = &h2o_config_register_host(config, h2o_iovec_init(H2O_STRLIT("default")), 65535)
                 ->fallback_path;
@@ -600,8 +616,8 @@ void http1_setup(struct http_server *server)
     h2o_create_filter(path, sizeof(h2o_filter_t))->on_setup_ostream = on_setup_ostream;
     h2o_context_init(&server->context, server->loop, config);
     /*
-     * Disable libh2o's request timeout. Connections are still linked to the timeout, but the event
-     * loop no longer checks for its expiration.
+     * Disable libh2o's request timeout. libh2o still adds connections to the timeout's list, but
+     * the event loop no longer checks that list.
      */
     h2o_timeout_dispose(server->loop, &server->context.http1.req_timeout);
 }

@@ -24,7 +24,10 @@
  */
 #define READ_BYTES 16384
 
-/* Frames are collected for one write until they reach this size. The last frame may exceed it. */
+/*
+ * Outgoing frames are combined into one socket write until their total size reaches this limit. The
+ * last frame may push the total over the limit.
+ */
 #define WRITE_BYTES       (64 << 10)
 #define WRITE_BYTES_START 2048
 
@@ -214,8 +217,8 @@ static bool is_idle(const struct http_connection *base)
 }
 
 /*
- * Sends a REFUSED_STREAM reset on every stream that has not been dispatched, so that the client can
- * safely retry those requests.
+ * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front
+ * end. The client can safely retry those requests.
  */
 static void reject_incomplete(struct http2_connection *connection)
 {
@@ -279,8 +282,8 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
 }
 
 /*
- * Enforces the timeouts of a connection and its streams, and refills the connection's abuse budget
- * (see http2_charge()). May destroy the connection.
+ * Enforces the timeouts of a connection and its streams. Also refills the connection's abuse
+ * budget, which limits wasteful frames (see http2_charge()). May destroy the connection.
  */
 static void check_connection(struct http2_connection *connection, struct ms_instant now)
 {
@@ -293,8 +296,8 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
         /*
-         * The timeout covers the whole write, so it also disconnects a client that reads only an
-         * occasional byte.
+         * The send timeout applies to an entire socket write, so it also disconnects a client that
+         * reads only an occasional byte.
          */
         destroy(connection);
         return;
@@ -386,7 +389,7 @@ static void set_options(nghttp2_option *option)
      */
     nghttp2_option_set_no_auto_window_update(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
-    /* h2_header_check.c validates the headers instead. */
+    /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
      * Raise libnghttp2's limit on queued acknowledgments, because reaching that limit closes the
@@ -453,6 +456,9 @@ void http2_start(struct http_connection *base)
         close_connection(base, HTTP_CLOSE_ANNOUNCE);
     }
     h2o_socket_read_start(base->socket, on_read);
-    /* Process the input that arrived with the preface, and send the SETTINGS frame. */
+    /*
+     * Process the input that arrived with the HTTP/2 connection preface, and send the SETTINGS
+     * frame.
+     */
     on_read(base->socket, NULL);
 }

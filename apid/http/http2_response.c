@@ -98,8 +98,8 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
 }
 
 /*
- * Restarts the connection's slow-reader timer if no response data is pending. Call it before
- * queuing data.
+ * Restarts the timer that detects a slowly reading client, unless the connection already has unsent
+ * response data. Call this function before queuing response data.
  */
 static void start_send_timer(const struct http2_stream *stream)
 {
@@ -118,7 +118,8 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
     h2o_timestamp_t now;
     size_t count = 0;
 
-    if (response->type != RESPONSE_GRPC) { /* gRPC clients ignore these headers. */
+    /* Omit the Server, Date and CORS headers for gRPC, because gRPC clients ignore them. */
+    if (response->type != RESPONSE_GRPC) {
         h2o_get_timestamp(context, &stream->pool, &now);
         fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
@@ -164,7 +165,8 @@ static void submit(struct http2_stream *stream, const struct response *response,
 }
 
 /*
- * Updates the expected response size to the larger of len_bytes and half of the previous estimate.
+ * Updates the connection's estimate of the size of future responses. The new estimate is len_bytes
+ * or half of the previous estimate, whichever is larger.
  */
 static void update_response_estimate(struct http2_connection *connection, size_t len_bytes)
 {
@@ -194,7 +196,10 @@ void http2_respond(struct http_exchange *exchange, const struct response *respon
 
 static void resume(struct http2_stream *stream)
 {
-    /* An error only means that no data was deferred or that the stream is closing. */
+    /*
+     * Ignore an error. It means only that libnghttp2 was not waiting for response data, or that the
+     * stream is closing.
+     */
     (void)nghttp2_session_resume_data(stream->connection->session, stream->id);
     stream->sent_at = ms_clock_now();
     http2_schedule_flush(stream->connection);

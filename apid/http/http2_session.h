@@ -13,7 +13,10 @@
 
 /* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
-/* Initial and maximum value of a connection's abuse budget; see http2_charge(). */
+/*
+ * Initial and maximum value of a connection's abuse budget, which limits how many wasteful frames a
+ * client may send. See http2_charge().
+ */
 #define HTTP2_CREDIT_MAX 10000
 
 struct http2_connection {
@@ -21,13 +24,16 @@ struct http2_connection {
     struct http_server *server;
     nghttp2_session *session;
     struct ms_queue streams;
-    /* Complete requests whose dispatch waits until the client reads earlier responses. */
+    /*
+     * Fully received requests that will not be dispatched until the client reads earlier responses.
+     */
     struct ms_queue waiting;
     /* Number of dispatched non-streaming requests that have no response yet. */
     size_t pending_count;
     /* Estimated size of each pending response, based on recent responses. */
     size_t response_estimate_bytes;
-    bool has_deferred_windows; /* At least one stream has a deferred window update. */
+    /* A flow control window update is being withheld from at least one stream. */
+    bool has_deferred_windows;
     /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
@@ -38,18 +44,23 @@ struct http2_connection {
     size_t out_capacity_bytes;
     uint8_t *writing;           /* Buffer that is being written to the socket, or NULL. */
     struct ms_instant write_at; /* Start time of the current write. */
-    bool is_paused; /* Reading is suspended until the client reads the pending output. */
+    /* The server has stopped reading from the socket until the client reads the pending output. */
+    bool is_paused;
     /* Total buffered body bytes of this connection's requests, complete or not. */
     size_t body_bytes;
     size_t header_bytes; /* Memory that the streams use for headers and bookkeeping. */
-    /* Abuse budget. The connection is closed if it drops below 0; see http2_charge(). */
+    /*
+     * Remaining abuse budget, which wasteful frames use up. The connection is closed if the budget
+     * drops below 0; see http2_charge().
+     */
     int32_t credit;
 };
 
 /*
- * One request, from its first header to the end of its response. An ordinary request is dispatched
- * once its body is complete. A streaming request (is_partial) is dispatched after its headers, and
- * its body is delivered through on_body. A request that the HTTP layer rejects is never dispatched.
+ * One HTTP/2 request, from its first header to the end of its response. An ordinary request is
+ * dispatched to the API front end once its body is complete. A streaming request (is_partial is
+ * set) is dispatched after its headers, and its body is delivered through on_body. A request that
+ * the HTTP layer rejects is never dispatched.
  */
 struct http2_stream {
     struct http_exchange base;
@@ -67,7 +78,7 @@ struct http2_stream {
     struct request_text target;
     struct h2_header_check header_check;
     size_t header_bytes;
-    size_t held_bytes; /* This stream's share of the connection's header_bytes. */
+    size_t held_bytes; /* The part of the connection's header_bytes total that this stream uses. */
     bool has_headers;
 
     char *body; /* Body data that was received but not yet consumed, or NULL. */
@@ -93,9 +104,10 @@ struct http2_stream {
 void http2_schedule_flush(struct http2_connection *connection);
 
 /*
- * Subtracts `cost` from the connection's abuse budget. Frames that create work without progress
- * have a positive cost, and useful work has a negative cost. When the budget is exhausted, the
- * connection is ended with ENHANCE_YOUR_CALM.
+ * Subtracts `cost` from the connection's abuse budget, which limits how much useless work a client
+ * can cause. Frames that cause work without advancing a request have a positive cost, and useful
+ * frames have a negative cost. When the budget is exhausted, the connection is closed with the
+ * HTTP/2 error ENHANCE_YOUR_CALM.
  */
 void http2_charge(struct http2_connection *connection, int32_t cost);
 

@@ -41,8 +41,8 @@
  */
 #define UNREAD_BYTES_MAX (64 << 10)
 /*
- * A connection's next request is not dispatched while its unsent and expected responses exceed this
- * size.
+ * A connection's next request is not dispatched while its response backlog exceeds this size. The
+ * backlog is the unsent response data plus the estimated size of the responses still to come.
  */
 #define UNREAD_RESPONSES_MAX (1 << 20)
 /*
@@ -51,7 +51,10 @@
  */
 #define BODIES_BYTES_MAX (16 << 20)
 
-/* Costs and gains for the connection's abuse budget; see http2_charge(). */
+/*
+ * Amounts that wasteful frames subtract from a connection's abuse budget (costs) and that useful
+ * frames add to the budget (gains). See http2_charge().
+ */
 #define FRAME_COST   10
 #define RESET_COST   20
 #define REQUEST_GAIN 20
@@ -107,8 +110,8 @@ static void account_memory(struct http2_stream *stream, size_t more_bytes)
 }
 
 /*
- * Returns true if the connection may open another stream. Once all streams together exceed the
- * server's memory limit, each connection is restricted to a small share.
+ * Returns true if the connection may open another stream. If the streams of all connections
+ * together exceed the server's memory limit, each connection may use only a small amount of memory.
  */
 static bool may_open(const struct http2_connection *connection)
 {
@@ -126,7 +129,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     struct http2_stream *stream;
 
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
-        return 0; /* The frame holds trailers. */
+        return 0; /* This HEADERS frame holds trailers and does not start a new request. */
     }
     if (!may_open(connection)) {
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
@@ -269,8 +272,8 @@ static void send_100_continue(const struct http2_stream *stream)
 }
 
 /*
- * Handles the end of the headers of a request that has a body. Dispatches the request immediately
- * if it is too large or is a streaming call.
+ * Called when all headers of a request have arrived and a body will follow. Dispatches the request
+ * immediately if the body is too large or the request is a streaming call.
  */
 static void await_body(struct http2_stream *stream)
 {
@@ -330,8 +333,8 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 }
 
 /*
- * Returns true if the connection's unsent and expected responses are small enough to dispatch
- * another request.
+ * Returns true if the connection may dispatch another request. This depends on the size of its
+ * unsent responses plus the estimated size of the responses still to come.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
@@ -351,7 +354,7 @@ static void serve_waiting(struct http2_connection *connection)
     }
 }
 
-/* Handles the end of a request. */
+/* Called when the client has sent the entire request. */
 static void on_end(struct http2_stream *stream)
 {
     stream->is_complete = true;
@@ -434,7 +437,10 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
     }
     if (stream->deferred_window_bytes > 0) {
         stream->deferred_window_bytes = 0;
-        /* The server caused the delay, so restart the arrival timeout. */
+        /*
+         * The server delayed the request by withholding the window update, so restart the timeout
+         * for receiving the request.
+         */
         stream->received_at = ms_clock_now();
     }
     return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) !=
@@ -472,7 +478,10 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
         return 0;
     }
     if (stream->is_partial && stream->body_bytes == 0) {
-        /* A new message starts, so restart the arrival timeout. */
+        /*
+         * A new message starts in the streamed request body, so restart the timeout for receiving
+         * it.
+         */
         stream->received_at = ms_clock_now();
     }
     add_to_body(stream, data, len_bytes);

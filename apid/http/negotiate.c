@@ -79,7 +79,10 @@ void http_protocols_init(struct http_server *server)
 
 void http_negotiate(struct http_connection *connection)
 {
-    /* Until the protocol is known, treat the connection as HTTP/1 for the purpose of closing it. */
+    /*
+     * If the connection must be closed before its protocol is known, close it as an HTTP/1
+     * connection.
+     */
     connection->protocol = &http1_protocol;
     connection->socket->data = connection;
     connection->is_negotiating = true;

@@ -7,7 +7,10 @@
 
 #include "apid/http/private.h"
 
-/* Registers the protocols with a new server, whose options and event loop must be set. */
+/*
+ * Registers HTTP/1 and HTTP/2 with a new server. The server's options and event loop must already
+ * be set.
+ */
 void http_protocols_init(struct http_server *server);
 
 /* Detects whether a new connection uses HTTP/1 or HTTP/2, and starts the matching handler. */

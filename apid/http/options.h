@@ -35,7 +35,8 @@ struct http_options {
     uint64_t stall_timeout_ms;
     char origins[MS_ORIGINS_BYTES]; /* Allowed CORS origins: "*" or a comma-separated list. */
     bool use_tls;
-    struct tls_files tls; /* Borrowed only during http_create(). */
+    /* Paths of the TLS files. The strings are borrowed only during http_create(). */
+    struct tls_files tls;
     /*
      * Borrowed descriptor of a copy of the last usable TLS files, or -1. The copy is used if the
      * files in `tls` cannot be loaded.
@@ -47,9 +48,9 @@ struct http_options {
     void (*on_request)(void *ctx, struct http_exchange *exchange,
                        const struct request_input *input);
     /*
-     * Called when the headers of an HTTP/2 request with a body have arrived. If it returns true,
-     * on_request is called immediately with input->is_partial set, and the body is streamed. If the
-     * callback is NULL, bodies are never streamed.
+     * Called when the headers of an HTTP/2 request have arrived and a body will follow. Returns
+     * true to stream the body, in which case on_request is called immediately with
+     * input->is_partial set. If this callback is NULL, bodies are never streamed.
      */
     bool (*wants_stream)(void *ctx, const struct request_input *input);
     void *ctx;

@@ -11,12 +11,16 @@
 #include "apid/http/private.h"
 #include "apid/http/response.h"
 
-/* Ways to ask a connection to close. None of them interrupts a dispatched request. */
+/*
+ * Ways to ask a connection to close. A request that has already reached an API front end is never
+ * interrupted.
+ */
 enum http_close {
-    HTTP_CLOSE_ANNOUNCE, /* A drain has started, so ask the client to send no further requests. */
+    /* A drain (graceful shutdown) has started, so ask the client to send no further requests. */
+    HTTP_CLOSE_ANNOUNCE,
     /*
-     * The drain's grace period is over, so the requests that were in flight when the drain started
-     * have arrived.
+     * The grace period of the drain (graceful shutdown) is over. Requests that clients sent before
+     * the drain have had time to arrive.
      */
     HTTP_CLOSE_GRACE_OVER,
     HTTP_CLOSE_WHEN_IDLE, /* Close as soon as no request is in progress. */
@@ -24,21 +28,25 @@ enum http_close {
     HTTP_CLOSE_REJECT_INCOMPLETE,
 };
 
-/* Memory that requests hold, as measured by one periodic check. See request_limits.c. */
+/*
+ * Memory used by requests, as measured by one periodic check of the request limits. See
+ * request_limits.c.
+ */
 struct http_usage {
     struct ms_instant at;
     size_t held_bytes;
-    size_t holders; /* Number of connections that hold memory. */
+    size_t holders; /* Number of connections whose requests use memory. */
     /*
-     * While held_bytes exceeds max_bytes, incomplete requests are rejected if they are at least
-     * min_age_ms old and their connection holds more than share_bytes.
+     * Criteria for rejecting incomplete requests while held_bytes exceeds max_bytes. A request is
+     * rejected if it is at least min_age_ms old and its connection uses more than share_bytes of
+     * memory.
      */
     size_t max_bytes;
     size_t share_bytes;
     uint64_t min_age_ms;
 };
 
-/* Adds the memory that the requests of one connection hold. */
+/* Adds the memory used by one connection's requests to the totals in `usage`. */
 static inline void http_usage_add(struct http_usage *usage, size_t held_bytes)
 {
     usage->held_bytes += held_bytes;
@@ -60,7 +68,7 @@ struct http_protocol {
     /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
     void (*detect_disconnect)(struct http_exchange *exchange);
 
-    /* Returns true if the connection has no request in progress or arriving. */
+    /* Returns true if the connection is neither processing nor receiving a request. */
     bool (*is_idle)(const struct http_connection *connection);
     /* Asks the connection to close. The connection stays valid until the event loop runs again. */
     void (*close)(struct http_connection *connection, enum http_close how);

@@ -1,9 +1,10 @@
 /*
- * Enforces limits on the total memory of requests, and on request and idle time.
+ * Limits the total memory of requests, the time to receive a request, and the idle time of
+ * connections.
  *
  * A request stays in memory until its response is sent, and libh2o does not report incomplete
- * requests. A periodic check therefore adds up the sizes shortly after any activity. Above the
- * memory limit, incomplete requests are rejected, oldest connection first, until the remainder
+ * requests. A periodic check therefore adds up the request sizes shortly after any activity. Above
+ * the memory limit, incomplete requests are rejected, oldest connection first, until the remainder
  * fits. Requests that arrive slowly are rejected earlier, once usage exceeds half of the limit. A
  * connection that holds less than an equal share of the limit is never affected.
  *
@@ -21,13 +22,14 @@
 #define CHECK_AFTER_MS 10
 #define SLOW_AFTER_MS  1000 /* A request that has been arriving for this long counts as slow. */
 /*
- * Interval between checks when there is no activity. These checks are needed to enforce timeouts.
+ * Interval between checks of the request limits when the server has no activity. The checks are
+ * still needed to enforce timeouts.
  */
 #define CHECK_EVERY_MS 500
 
 /*
- * A check takes time proportional to the number of connections. To limit CPU usage, the interval
- * between checks grows by 1 ms for every CONNECTIONS_PER_MS connections.
+ * Checking the request limits takes time proportional to the number of connections. To limit CPU
+ * usage, the interval between checks grows by 1 ms for every CONNECTIONS_PER_MS connections.
  */
 #define CONNECTIONS_PER_MS 64
 
@@ -58,8 +60,8 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
 }
 
 /*
- * Rejects incomplete requests that are at least min_age_ms old until the remaining requests hold at
- * most max_bytes.
+ * Rejects incomplete requests to reduce the total memory of requests to max_bytes. Only requests
+ * that are at least min_age_ms old are rejected.
  */
 static void enforce_memory_limit(struct http_server *server, struct http_usage *usage,
                                  size_t max_bytes, unsigned min_age_ms)
@@ -76,8 +78,8 @@ static void enforce_memory_limit(struct http_server *server, struct http_usage *
 }
 
 /*
- * Checks all connections. Returns true if memory usage is low enough that the next check can wait
- * for new activity or the regular interval.
+ * Checks the timeouts and memory usage of all connections. Returns true if memory usage is so low
+ * that the next check can wait until there is new activity or the regular interval has passed.
  */
 static bool check_all(struct http_server *server, struct ms_instant now)
 {

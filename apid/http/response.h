@@ -110,7 +110,7 @@ enum response_type {
 
 /* An HTTP trailer: a header field that is sent after the body. */
 struct response_trailer {
-    const char *name; /* Must be lowercase. */
+    const char *name; /* The field name, which must be lowercase. */
     const char *value;
 };
 
@@ -140,7 +140,7 @@ struct response {
      * response has no body, they are sent together with the headers.
      */
     const struct response_trailer *trailers;
-    size_t trailer_count; /* At most RESPONSE_TRAILERS_MAX. */
+    size_t trailer_count; /* Number of trailers, at most RESPONSE_TRAILERS_MAX. */
 };
 
 /*

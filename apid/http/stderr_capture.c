@@ -5,7 +5,8 @@
 
 #include "common/log.h"
 
-#define TEXT_BYTES 512 /* Longer lines are truncated. */
+/* Maximum length of a line captured from stderr. Longer lines are truncated. */
+#define TEXT_BYTES 512
 
 static void log_text(const char *line, size_t len_bytes)
 {
@@ -23,8 +24,8 @@ static void log_text(const char *line, size_t len_bytes)
 }
 
 /*
- * Write callback of the replacement stream. The stream is line-buffered, so `text` holds complete
- * lines except after an explicit flush.
+ * Write callback of the stream that replaces stderr. The stream is line-buffered, so `text` holds
+ * complete lines except after an explicit flush.
  */
 static ssize_t on_text(void *cookie, const char *text, size_t len_bytes)
 {

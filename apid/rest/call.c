@@ -43,7 +43,10 @@ void call_respond(const struct call *call, const struct response *original)
     struct response response = *original;
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
-        /* Only reads have large responses, so this error never hides a write that was applied. */
+        /*
+         * Replace the oversized response with an error. Only reads have large responses, so the
+         * error never hides a successful write.
+         */
         response = response_error(API_ERROR_BUSY);
     }
     ms_metrics_count_request(rest->metrics, route, response.status);

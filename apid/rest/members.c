@@ -1,15 +1,15 @@
 /*
  * Adds and removes members through POST /{id} and DELETE /{id}.
  *
- * A numeric path can also name a key. While such a key exists, a DELETE is ambiguous and is
- * rejected.
+ * A path such as /3 can also name a key. If that key exists, a DELETE of the path is ambiguous and
+ * is rejected.
  */
 #include "apid/rest/private.h"
 
 struct change_call {
     struct call call;
     struct store_member_change change;
-    /* Read that checks whether the member's path is also the name of a key. */
+    /* Store read that checks whether the request path also names an existing key. */
     struct store_read_request read_request;
     struct ms_op op;
 };

@@ -154,8 +154,9 @@ static bool parse_object(const struct api_request *request, struct reader *reade
 }
 
 /*
- * Returns the operations as a list. If there are too many for one transaction, groups them into
- * nested transactions, which are stored in the array after the operations.
+ * Returns the first `count` operations in `ops` as a list. If there are too many for one
+ * transaction, groups them into nested transactions. The nested transactions are stored starting at
+ * ops[count].
  */
 static struct ms_op_list group(struct ms_op *ops, size_t count)
 {

@@ -30,17 +30,20 @@ void call_respond(const struct call *call, const struct response *response);
 /* Responds with `error` and records the response in the request metrics. */
 void call_reject(const struct call *call, enum api_error error);
 
-/* Responds with the REST error that corresponds to a failed store call. */
+/* Responds with the REST error that corresponds to the status of a failed store request. */
 void call_reject_status(const struct call *call, enum store_status status);
 
 /*
  * Allocates size_bytes of state for a request whose response is deferred. The state starts with a
- * copy of *call, and the rest is zeroed. It is freed when the request ends. on_gone is called if
- * the client cancels the request.
+ * copy of *call, and the rest is zeroed. The state is freed when the request ends. on_gone is
+ * called if the client cancels the request.
  */
 void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory));
 
-/* Returns a store call with the given completion callback and this request's deadline. */
+/*
+ * Returns a struct store_call that has the given completion callback and this REST request's
+ * deadline.
+ */
 struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx);
 
 /* Handles a GET of a key or a prefix. `call` is borrowed. */

@@ -38,8 +38,8 @@ int query_unescape(struct request_text source, bool plus_is_space, char **scratc
 }
 
 /*
- * Sets *out to true if `value` equals `yes`, and to false if it equals `no`. Returns false for any
- * other value.
+ * Parses a parameter that has two allowed values. Sets *out to true if `value` equals the `yes`
+ * argument, and to false if it equals the `no` argument. Returns false for any other value.
  */
 static bool parse_choice(const struct request_text *value, const char *yes, const char *no,
                          bool *out)

@@ -23,7 +23,7 @@ enum query_parameter {
     QUERY_REVISION = 16,
     QUERY_TTL = 32,
     QUERY_LEASE = 64,
-    QUERY_EXCLUDE = 128, /* The only parameter that may be repeated. */
+    QUERY_EXCLUDE = 128, /* `exclude` is the only query parameter that may be repeated. */
     QUERY_WATCH = 256,
     QUERY_FROM = 512,
     QUERY_SERIALIZABLE = 1024,
@@ -39,7 +39,8 @@ struct query {
     uint64_t from;
     uint64_t ttl_s;
     uint64_t lease;
-    uint32_t excluded; /* Alarms named by `exclude`, as a set of MS_ALARM_BIT() values. */
+    /* Alarms named by the `exclude` parameter, as a set of MS_ALARM_BIT() values. */
+    uint32_t excluded;
     struct request_text after;
 };
 

@@ -36,8 +36,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * The status page holds the last state that raftd wrote. If raftd is down, trust that state
-         * for one election timeout.
+         * The shared status page holds the last Raft state that raftd wrote. If raftd is down,
+         * trust the leader in that state for one election timeout.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;

@@ -5,10 +5,10 @@
  *   event: put
  *   data: {"key":"/a","value":"dg==","create_revision":42,"mod_revision":42,"version":1}
  *
- * The event id is the last revision that has been fully delivered. If a revision has several
- * events, only the last one carries the id. A client that reconnects sends the id as Last-Event-ID
- * and resumes without a gap. An id is therefore also sent when the stream opens, and periodically
- * while it is idle.
+ * The id field holds the last revision that has been fully delivered. If a revision has several
+ * events, only its last event has an id field. A client that reconnects sends the id as
+ * Last-Event-ID and resumes without a gap. An id is therefore also sent when the stream opens, and
+ * periodically while it is idle.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -177,7 +177,8 @@ static void reject_compacted(struct event_stream *event_stream, uint64_t compact
 }
 
 /*
- * Starts the watch. Called once the watch hub has determined the current and the oldest revision.
+ * Starts the watch. Called once the watch hub knows the store's current revision and its oldest
+ * uncompacted revision.
  */
 static void start_watch(void *ctx)
 {
@@ -237,8 +238,8 @@ static void on_gone(void *memory)
 }
 
 /*
- * If the request has a Last-Event-ID header, sets *from to the following revision, overriding the
- * `from` parameter. Returns false if the header is malformed.
+ * If the request has a Last-Event-ID header, sets *from to that ID plus one, which overrides the
+ * `from` query parameter. Returns false if the header is malformed.
  */
 static bool apply_last_event_id(const struct call *call, uint64_t *from)
 {

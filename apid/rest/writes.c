@@ -1,8 +1,8 @@
 /*
  * Handles PUT, DELETE and PATCH.
  *
- * A write of a single key without a lease is proposed as a simple command. Every other write is a
- * transaction, whose comparisons implement the request's conditions.
+ * A write of a single key without a lease is proposed as a plain put or delete command. Every other
+ * write is a transaction, whose comparisons implement the request's conditions.
  */
 #include <stdio.h>
 
@@ -96,8 +96,8 @@ static void on_written(void *ctx, const struct store_result *result)
         break;
     default:
         /*
-         * The command was invalid, or its result was discarded too early. Either is a bug in
-         * metastore.
+         * The command was invalid, or its result was discarded too early. Both cases indicate a bug
+         * in metastore.
          */
         call_reject(call, API_ERROR_INTERNAL);
         break;
@@ -107,10 +107,12 @@ static void on_written(void *ctx, const struct store_result *result)
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /*
- * Converts the request's condition to comparisons and returns their number. For a single key, RFC
- * 9110 13.1 applies. For a prefix, "If-None-Match: *" requires that no key exists, and "If-Match:
- * *" requires that keys exist. If-Match with a revision also requires that no key was modified
- * after that revision.
+ * Converts the request's If-Match or If-None-Match condition to transaction comparisons, and
+ * returns the number of comparisons. For a single key, RFC 9110 13.1 applies.
+ *
+ * For a prefix, "If-None-Match: *" requires that no key has the prefix, and "If-Match: *" requires
+ * that at least one key has it. If-Match with a revision also requires that none of those keys was
+ * modified after that revision.
  */
 static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
                            struct ms_compare out[2])
@@ -139,8 +141,8 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
 }
 
 /*
- * Builds the put or the prefix delete for a request, and stores the affected keys in *range. PATCH
- * uses only the range.
+ * Builds the operation for a request, which is either a put or a delete of all keys with a prefix.
+ * Stores the range of affected keys in *range. A PATCH request uses only *range.
  */
 static void prepare_op(const struct call *call, struct ms_key_range *range, struct ms_op *out)
 {

@@ -117,7 +117,7 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
     struct store_backup *backup = find_sent(store, chunk->request);
 
     if (backup == NULL) {
-        return true; /* the call was canceled or timed out */
+        return true; /* the request for this backup chunk was canceled or timed out */
     }
     if (chunk->status != MS_OK) {
         call_fail(&backup->call, status_of(chunk->status));

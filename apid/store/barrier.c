@@ -17,7 +17,8 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
 }
 
 /*
- * Gets the index up to which the store can serve reads. Returns false if the store cannot be read.
+ * Gets the store's applied index, up to which it can serve reads. Returns false if the store cannot
+ * be read.
  */
 static bool get_applied(const struct barrier *barrier, raft_index *applied)
 {
@@ -36,9 +37,9 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 }
 
 /*
- * Returns true once the store has applied its read floor, the lowest index at which reads are
- * allowed. Below that index, a rebuilt store may lag behind results that clients have already
- * received.
+ * Returns true once the store's applied index has reached the read floor, which is the lowest index
+ * at which reads are allowed. Below the floor, a rebuilt store could return older data than clients
+ * have already seen.
  */
 static bool passes_floor(struct barrier *barrier)
 {
@@ -54,8 +55,8 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if the leader lease is valid. The clock is read after the status was copied, so the
- * lease also covered the copied commit index.
+ * Returns true if the leader lease is valid. This function reads the clock after `status` was
+ * copied, so a lease that is valid now was also valid for the commit index in `status`.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -149,8 +150,9 @@ static raft_index lowest_awaited_index(const struct barrier *barrier)
 }
 
 /*
- * Serves the reads whose index has been applied, until the read budget is used up. Serving a read
- * may cancel any other read, so no pointer to a read is kept across the callback.
+ * Serves the reads whose required index has been applied, until this event loop iteration's limit
+ * on bytes read is reached. Serving one read may cancel any other read, so no pointer to a read is
+ * kept across the serve callback.
  */
 static void serve_applied(struct barrier *barrier, raft_index applied)
 {
@@ -236,7 +238,10 @@ void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index 
 void barrier_on_raft_replaced(struct barrier *barrier)
 {
     barrier->index_request = 0;
-    /* Move the reads that were waiting for a response to the front of the request queue. */
+    /*
+     * Move the reads that were waiting for a READ_INDEX response to the front of the queue for the
+     * next READ_INDEX request.
+     */
     ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
     ms_queue_append_all(&barrier->for_index_request, &barrier->for_index_response);
 }
@@ -283,8 +288,9 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Make the reads that wait for an applied index wait for the store instead. Their indexes
-     * remain valid, but it is simpler to check each read again when the store reopens.
+     * Move the reads that are waiting for an index to be applied to the queue of reads that wait
+     * for the store to open. Their indexes remain valid, but it is simpler to check each read again
+     * when the store reopens.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

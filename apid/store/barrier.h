@@ -27,16 +27,18 @@
 /* A queued read, embedded in the caller's request. Remove it from the barrier before freeing it. */
 struct barrier_read {
     struct ms_queue_node node;
-    raft_index index; /* the read is safe once applied >= index; set when that index is known */
-    raft_index from;  /* if not 0, the index to pass to barrier_check_from() */
+    /* the read may run once this log index is applied; set as soon as the index is known */
+    raft_index index;
+    /* if not 0, the read needs no ReadIndex and waits for this index; see barrier_check_from() */
+    raft_index from;
     bool serializable;
 };
 
 struct barrier_port {
     void *ctx;
     /*
-     * True if storaged performs the reads. storaged then does the waiting until op->index is
-     * applied.
+     * True if storaged performs the reads. In that case storaged, rather than the barrier, waits
+     * until each read's index is applied.
      */
     bool store_waits;
     /* Copies raftd's status. Returns false if no consistent copy is available right now. */
@@ -48,14 +50,15 @@ struct barrier_port {
      */
     bool (*applied)(void *ctx, raft_index *out);
     /*
-     * request_index sends READ_INDEX, and the next callback sends WAIT_APPLIED. Both return false
-     * if the message cannot be sent now, and the next barrier_pump() retries.
+     * request_index() sends READ_INDEX to raftd, and wait_applied() sends WAIT_APPLIED to storaged.
+     * Each returns false if its message cannot be sent now. The next barrier_pump() then tries
+     * again.
      */
     bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
     /*
-     * Returns false if this event loop iteration's read budget is used up. Remaining reads wait for
-     * the next barrier_pump().
+     * Returns false if this event loop iteration has reached its limit on bytes read. The remaining
+     * reads then wait for the next barrier_pump().
      */
     bool (*has_budget)(void *ctx);
     /*
@@ -72,7 +75,10 @@ struct barrier {
     enum ms_read_mode mode;
     bool store_open;
     bool floor_passed;
-    /* linearizable reads wait until this index is applied; the open store's read_floor */
+    /*
+     * linearizable reads wait until this index is applied; taken from the read_floor field of
+     * STORE_OPENED
+     */
     raft_index floor;
 
     struct ms_queue for_store;         /* reads waiting for the store to open */
@@ -98,15 +104,15 @@ enum barrier_wait {
 void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum ms_read_mode mode);
 
 /*
- * Returns what a new read must wait for. Sets *index for BARRIER_NOW and BARRIER_FOR_APPLIED. If
- * the result is BARRIER_NOW but the read budget is used up, the caller queues the read with
- * BARRIER_FOR_APPLIED.
+ * Returns the condition that a new read must wait for. Sets *index for BARRIER_NOW and
+ * BARRIER_FOR_APPLIED. If the result is BARRIER_NOW but this event loop iteration has reached its
+ * limit on bytes read, the caller queues the read with BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 
 /*
- * Like barrier_check(), for a read that needs no ReadIndex. The read waits until both `from` and
- * the store's read floor are applied, so it never sees an older state than an earlier read did.
+ * Like barrier_check(), for a read that needs no ReadIndex. The read waits until the applied index
+ * reaches both `from` and barrier->floor, so it never sees an older state than an earlier read did.
  */
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 
@@ -122,7 +128,7 @@ void barrier_remove(struct barrier_read *op);
 
 /*
  * Serves the reads that are ready, and sends READ_INDEX and WAIT_APPLIED as needed. Call it once
- * per event loop iteration, before flushing the links.
+ * per event loop iteration, before flushing the IPC links to raftd and storaged.
  */
 void barrier_pump(struct barrier *barrier);
 

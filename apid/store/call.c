@@ -1,5 +1,6 @@
 /*
- * Admission, deadlines and completion, common to all kinds of store call.
+ * Admission, deadlines and completion of store calls. This code is shared by proposals, reads,
+ * membership changes and backups.
  */
 #include <assert.h>
 

@@ -138,7 +138,8 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 
 bool inflight_rejected(struct inflight_op *op)
 {
-    if (op->copies > 0) { /* ignore a rejection if no copy is outstanding */
+    /* ignore the rejection if every sent copy of the operation has already been rejected */
+    if (op->copies > 0) {
         op->copies--;
         return op->copies == 0;
     }

@@ -6,8 +6,8 @@
  * pending sequence number. It does no I/O.
  *
  * An operation may be sent several times with the same sequence number, and each copy can be lost
- * or rejected independently. A rejection applies to the operation only if no other copy is
- * outstanding.
+ * or rejected independently. The operation as a whole counts as rejected only when all of its
+ * copies have been rejected.
  */
 #ifndef METASTORE_APID_STORE_INFLIGHT_H
 #define METASTORE_APID_STORE_INFLIGHT_H
@@ -28,10 +28,15 @@
 struct inflight_op {
     uint64_t seq; /* 0 while not in a table */
     struct ms_queue_node order;
-    struct ms_queue_node send_node; /* node in the `unsent` or `sent` queue */
+    /* links the operation into the table's `unsent` or `sent` queue */
+    struct ms_queue_node send_node;
     struct ms_hash_node by_seq;
-    struct ms_instant sent_at; /* time at which the latest copy was sent */
-    uint32_t copies;           /* copies sent and not rejected; any of them may still be applied */
+    struct ms_instant sent_at; /* time at which the operation was last sent */
+    /*
+     * number of copies of the operation that were sent and not rejected; any copy may still be
+     * applied
+     */
+    uint32_t copies;
     bool sent;
 };
 
@@ -65,7 +70,10 @@ void inflight_remove(struct inflight *table, struct inflight_op *op);
 /* Returns the operation with this sequence number, or NULL if it is not in flight. */
 struct inflight_op *inflight_find(const struct inflight *table, uint64_t seq);
 
-/* Returns the ack watermark. All lower sequence numbers have completed or been canceled. */
+/*
+ * Returns the ack watermark, which is the lowest pending sequence number. All operations with lower
+ * numbers have completed or been canceled.
+ */
 uint64_t inflight_ack(const struct inflight *table);
 
 /* Returns the next operation to send, or NULL if there is none. */
@@ -84,8 +92,8 @@ void inflight_resend(struct inflight *table, struct inflight_op *op);
 size_t inflight_resend_all(struct inflight *table);
 
 /*
- * Queues for resending the operations that were sent at or before the time `limit`. They are placed
- * after the unsent operations. Returns how many were requeued.
+ * Requeues the operations that were sent at or before the time `limit`, so that they are sent
+ * again. They are placed after the unsent operations. Returns how many were requeued.
  */
 size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 

@@ -1,8 +1,8 @@
 /*
  * Receives messages from raftd and storaged, and handles their restarts.
  *
- * When a sibling worker exits, the messages that it already sent are handled first. All pending
- * requests are then resent on the new link.
+ * When one of these workers exits, the messages that it already sent are handled first. All pending
+ * requests are then resent on the IPC link to the restarted worker.
  */
 #include <string.h>
 
@@ -49,8 +49,9 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 }
 
 /*
- * Handles a failure to allocate memory for a result. storaged is not at fault, so the link stays
- * open. A read fails at once. A proposal waits for a resent result or for its deadline.
+ * Handles a failure to allocate memory for a result from storaged. storaged is not at fault, so the
+ * IPC link stays open. If the result is for a read, the read fails at once. If it is for a
+ * proposal, the proposal waits until the result is resent or its deadline passes.
  */
 static void on_out_of_memory(struct store *store, const struct ms_ipc_message *message)
 {
@@ -76,7 +77,8 @@ static bool get_private_payload(struct store *store, const struct ms_ipc_message
     if (message->payload_bytes == 0 || store->storaged.link.reassembled != NULL) {
         return true;
     }
-    store->payload_copy.used = 0; /* the buffer is bounded by the size of a ring record */
+    /* this buffer never grows beyond the maximum size of one message in the IPC ring */
+    store->payload_copy.used = 0;
     if (ms_result_bytes(&store->payload_copy, message->payload, message->payload_bytes) != MS_OK) {
         on_out_of_memory(store, message);
         return false;
@@ -172,7 +174,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
     }
 }
 
-/* Handles up to max messages. */
+/* Receives and handles at most `max` messages from raftd or storaged. */
 static void receive(struct worker_link *sibling, unsigned max)
 {
     struct ms_ipc_message message;
@@ -190,7 +192,7 @@ static void receive(struct worker_link *sibling, unsigned max)
             break;
         }
         if (!ms_link_is_open(&sibling->link)) {
-            return; /* handling the message closed the link */
+            return; /* the IPC link was closed while the message was being handled */
         }
         ms_link_release(&sibling->link);
     }
@@ -245,8 +247,8 @@ void store_take_link(struct store *store, struct ms_link *link)
         return;
     }
     /*
-     * Results may have been lost with the old link. Resending the proposals makes the state machine
-     * send their results again.
+     * Results may have been lost when the old IPC link closed. Resending the proposals makes the
+     * state machine send their results again.
      */
     proposals_send_again(store);
 }
@@ -265,8 +267,8 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
             /*
-             * The file was removed, or the crash may have corrupted it. The next storaged rebuilds
-             * it.
+             * The memory engine's file was removed, or the crash of storaged may have corrupted it.
+             * The restarted storaged will rebuild the file.
              */
             reads_close_view(store);
         }
@@ -277,7 +279,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
 
 bool store_prepare_sleep(struct store *store)
 {
-    /* Prepare both links, without short-circuiting after the first. */
+    /* Always call ms_link_prepare_sleep() on both links, even if the first call returns false. */
     bool raftd_is_quiet = ms_link_prepare_sleep(&store->raftd.link);
     bool storaged_is_quiet = ms_link_prepare_sleep(&store->storaged.link);
 

@@ -77,7 +77,7 @@ void members_on_response(struct store *store, const struct ms_member_response *r
 {
     struct store_member_change *change = find_sent(store, response->request);
 
-    if (change != NULL) { /* change is NULL if the call was canceled or timed out */
+    if (change != NULL) { /* `change` is NULL if the membership change was canceled or timed out */
         call_finish(&change->call, &(struct store_result){.status = STORE_OK,
                                                           .code = response->code,
                                                           .body = text,

@@ -24,7 +24,7 @@
 #include "apid/store/store.h"
 #include "apid/store/view.h"
 
-/* The link to a sibling worker (raftd or storaged) and its connection state. */
+/* The IPC link to a sibling worker (raftd or storaged) and its connection state. */
 struct worker_link {
     struct store *store;
     struct ms_link link; /* closed while the worker is down */
@@ -59,8 +59,8 @@ struct store {
     struct worker_link storaged;
     struct ms_result_writer payload_copy; /* private copy of the result that is being decoded */
 
-    struct ms_heap deadlines; /* all pending calls, earliest deadline first */
-    size_t calls_bytes;       /* memory held by pending calls */
+    struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
+    size_t calls_bytes;       /* memory held by pending store calls */
 
     struct inflight proposals;
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
@@ -85,12 +85,13 @@ struct store {
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
-    size_t changes_count; /* total length of changes_unsent and changes_sent */
+    size_t changes_count; /* number of membership changes in changes_unsent and changes_sent */
     uint64_t last_change;
 
     struct ms_queue backups_unsent; /* backups whose next chunk has not been requested yet */
     struct ms_queue backups_sent;
-    size_t backups_count; /* active backups, plus those in backups_ended */
+    /* number of active backups, plus the ended backups listed in backups_ended */
+    size_t backups_count;
     uint64_t last_backup;
     /* ids of ended backups whose BACKUP_END has not been sent yet */
     uint64_t backups_ended[STORE_BACKUPS_MAX];
@@ -115,8 +116,9 @@ struct store_call_kind {
 };
 
 /*
- * Admits a call and registers its deadline. The caller then queues it. If too many calls or bytes
- * are pending, completes the call with STORE_BUSY and returns false.
+ * Accepts a new store call and registers its deadline. The caller must then queue the store call.
+ * If the pending calls are too many or use too much memory, fails the new call with STORE_BUSY and
+ * returns false.
  */
 bool call_begin(struct store *store, struct store_call *call, const struct store_call_kind *kind,
                 size_t bytes);
@@ -127,13 +129,13 @@ void call_extend(struct store_call *call, struct ms_instant deadline);
 /* Removes a call from all queues and from the deadline heap. Does not call done. */
 void call_unlink(struct store_call *call);
 
-/* Unlinks a call and passes result to its done callback. */
+/* Removes a store call from all queues and passes `result` to its `done` callback. */
 void call_finish(struct store_call *call, const struct store_result *result);
 
-/* Unlinks a call and completes it with an error status. */
+/* Removes a store call from all queues and completes it with an error status. */
 void call_fail(struct store_call *call, enum store_status status);
 
-/* Fails the calls whose deadline has passed. */
+/* Fails the store calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
 
 /* Completes a call that has not been admitted with STORE_HALTED. */
@@ -148,15 +150,15 @@ enum store_status status_of_reject_reason(uint32_t reason);
 /* ---- worker_link.c --------------------------------------------------------------------------- */
 
 /*
- * Handles a failed send. MS_EAGAIN and MS_EPEER need no action, because sending resumes when the
- * peer next wakes this process or a new link is established. Any other error is treated as a
- * protocol violation.
+ * Handles a failure to send to raftd or storaged. MS_EAGAIN and MS_EPEER need no action, because
+ * sending resumes when that worker next wakes this process or a new IPC link is established. Any
+ * other error is treated as a protocol violation.
  */
 void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
 /*
- * Logs a protocol violation by the sibling worker, reports it to the supervisor and closes the
- * link.
+ * Logs an IPC protocol violation by raftd or storaged, reports it to the supervisor and closes the
+ * link to that worker.
  */
 void worker_link_fail(struct worker_link *sibling, const char *error);
 
@@ -169,19 +171,22 @@ void worker_link_close(struct worker_link *sibling);
 bool read_is_single_key(const struct store_read_request *req);
 
 /*
- * Completes a single-key read that is not in any queue. `found` is the lookup status: MS_OK,
+ * Completes a single-key read, which must not be in any queue. `found` is the lookup status: MS_OK,
  * MS_ENOENT, MS_ECOMPACTED, or MS_EINVAL for a future revision.
  */
 void read_result_finish_key(const struct store_read_request *req, int found, const struct ms_kv *kv,
                             uint64_t revision);
 
-/* Completes a read that is not in any queue. op must be NULL unless code is MS_RESULT_OK. */
+/*
+ * Completes a read, which must not be in any queue. `op` must be NULL unless `code` is
+ * MS_RESULT_OK.
+ */
 void read_result_finish(const struct store_read_request *req, enum ms_result_code code,
                         const struct ms_op_result *op);
 
 /*
- * Decodes a result body and completes the read with it. Returns MS_ECORRUPT, without calling done,
- * if the body is malformed.
+ * Decodes the encoded result in `body` and passes it to the read's `done` callback. Returns
+ * MS_ECORRUPT, without running the callback, if `body` is malformed.
  */
 int read_result_finish_body(const struct store_read_request *req, enum ms_result_code code,
                             const struct ms_result_writer *body);
@@ -192,19 +197,19 @@ void read_result_finish_history(const struct store_read_request *req, int rc,
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 
-/* Sends unsent proposals to raftd until the ring is full. */
+/* Sends unsent proposals to raftd until the IPC ring buffer is full. */
 void proposals_send(struct store *store);
 
 /*
- * Handles APPLY_RESULT. Results for unknown ids are ignored. Returns false if the body is
- * malformed.
+ * Handles an APPLY_RESULT message from storaged. Results for unknown proposals are ignored. Returns
+ * false if the encoded result is malformed.
  */
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *result,
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles PROPOSE_REJECTED. The call fails if no other copy of the proposal is outstanding and the
- * rejection is final.
+ * Handles a PROPOSE_REJECTED message from raftd. The proposal fails if the rejection is final and
+ * no other copy of the proposal may still be applied.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
@@ -228,16 +233,21 @@ bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
 /* Initializes the read barrier. */
 void reads_init(struct store *store);
 
-/* Frees the queued long (multi-step) reads and closes the memory engine view. */
+/*
+ * Frees the queued long (multi-step) reads and closes apid's read-only view of the memory engine.
+ */
 void reads_fini(struct store *store);
 
 /*
- * Runs one step of a long (multi-step) read, resets the read budget, and calls barrier_pump(). Call
- * this function once per event loop iteration.
+ * Runs one step of a long (multi-step) read, resets the per-iteration count of bytes read, and
+ * calls barrier_pump(). Call this function once per event loop iteration.
  */
 void reads_pump(struct store *store);
 
-/* Closes the memory engine view. Long reads in progress restart when the store is reopened. */
+/*
+ * Closes apid's read-only view of the memory engine. Multi-step reads in progress restart when the
+ * store is reopened.
+ */
 void reads_close_view(struct store *store);
 
 /* ---- holds.c ---- */
@@ -259,17 +269,17 @@ void holds_pump(struct store *store, struct ms_instant now);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 
-/* Starts a read through storaged, which runs it once req->gate.index is applied. */
+/* Starts a read that storaged performs. storaged runs the read once req->gate.index is applied. */
 void remote_start(struct store *store, struct store_read_request *req);
 
-/* Sends unsent read requests to storaged until the ring is full. */
+/* Sends unsent read requests to storaged until the IPC ring buffer is full. */
 void remote_send(struct store *store);
 
 /* Fails the pending read with this request id, if there is one, with STORE_BUSY. */
 void remote_fail_busy(struct store *store, uint64_t request);
 
 /*
- * Releases the state kept for a read through storaged, after the read has completed or been
+ * Releases the state of a read that was sent to storaged, after the read has completed or been
  * canceled.
  */
 void remote_detach(struct store *store, struct store_read_request *req);
@@ -289,8 +299,8 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
                       const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles the exit or replacement of storaged. Pending reads return to the barrier until the store
- * is open again.
+ * Handles the exit or replacement of storaged. Pending reads go back to the read barrier
+ * (barrier.h), where they wait until the store is open again.
  */
 void remote_on_store_lost(struct store *store);
 
@@ -304,22 +314,27 @@ void lease_times_on_response(struct store *store, const struct ms_lease_time *ti
 
 /* ---- members.c ------------------------------------------------------------------------------- */
 
-/* Sends unsent membership changes to raftd until the ring is full. */
+/* Sends unsent membership changes to raftd until the IPC ring buffer is full. */
 void members_send(struct store *store);
 
-/* Handles MEMBER_RESPONSE. text is the reason for a rejection and points into the ring. */
+/*
+ * Handles a MEMBER_RESPONSE message from raftd. `text` is the reason for a rejection, and points
+ * into the IPC ring buffer.
+ */
 void members_on_response(struct store *store, const struct ms_member_response *response,
                          const uint8_t *text, size_t text_bytes);
 
 /*
- * Fails the membership changes that were sent to a raftd that has exited. Call it after draining
- * the old link.
+ * Fails the membership changes that were sent to raftd before it exited. Call this function after
+ * handling all remaining messages from the exited raftd.
  */
 void members_on_raft_lost(struct store *store);
 
 /* ---- backups.c ------------------------------------------------------------------------------- */
 
-/* Sends pending BACKUP_END and BACKUP_READ messages until the ring is full. */
+/*
+ * Sends pending BACKUP_END and BACKUP_READ messages to storaged until the IPC ring buffer is full.
+ */
 void backups_send(struct store *store);
 
 /* Handles BACKUP_CHUNK. Returns false on a protocol violation. */
@@ -327,8 +342,8 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
                       const uint8_t *bytes, size_t len_bytes);
 
 /*
- * Handles the exit or replacement of storaged. Backups that have received data fail, and the others
- * restart with the new storaged.
+ * Handles the exit or replacement of storaged. A backup that has already received data fails. All
+ * other backups restart with the new storaged.
  */
 void backups_on_store_lost(struct store *store);
 

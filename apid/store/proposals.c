@@ -2,8 +2,9 @@
  * Proposes commands to raftd and matches them with their results.
  *
  * A proposal can be lost if raftd dies, or while it is being forwarded to the leader. It is resent
- * with the same id when a sibling worker restarts or raftd sends PROPOSALS_LOST. A follower also
- * resends it after an election timeout without a result. The state machine deduplicates the copies.
+ * with the same id when raftd or storaged restarts, or when raftd sends PROPOSALS_LOST. A follower
+ * also resends it after an election timeout without a result. The state machine deduplicates the
+ * copies.
  */
 #include "apid/store/private.h"
 
@@ -99,7 +100,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
 
 /* ---- to raftd -------------------------------------------------------------------------------- */
 
-/* Sends one proposal, encoding its command directly into the ring. */
+/* Sends one proposal to raftd, encoding its command directly into the IPC ring buffer. */
 static int send_one(struct store *store, struct store_proposal *proposal)
 {
     struct ms_command *command = &proposal->command;
@@ -244,7 +245,10 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
     if (proposal == NULL) {
         return;
     }
-    /* If another copy may be in the log, keep waiting for its result or for the deadline. */
+    /*
+     * If another copy of the proposal may be in the Raft log, keep waiting for its result or for
+     * the deadline.
+     */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
     } else if (rejected->reason == MS_REJECTED_REMOVED) {

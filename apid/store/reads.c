@@ -22,7 +22,8 @@ static struct store_read_request *request_of(struct barrier_read *gate)
 /* ---- the memory engine ----------------------------------------------------------------------- */
 
 /*
- * Handles corruption of the memory engine: closes the view and reports storaged to the supervisor.
+ * Handles corruption of the memory engine. Closes apid's read-only view of the engine, and tells
+ * the supervisor that storaged is at fault.
  */
 static void on_view_corrupt(struct store *store)
 {
@@ -32,8 +33,8 @@ static void on_view_corrupt(struct store *store)
 }
 
 /*
- * Fails a read that is not in any queue, using the store status that corresponds to the view's
- * error code.
+ * Fails a read, which must not be in any queue. `rc` is an error code from view.c and determines
+ * the store status.
  */
 static void fail(struct store *store, const struct store_read_request *req, int rc)
 {
@@ -54,8 +55,8 @@ static void fail(struct store *store, const struct store_read_request *req, int 
 }
 
 /*
- * Performs a read on the view. Returns false, without completing the read, if it is too large to
- * run inline.
+ * Performs a read directly on the memory engine. Returns false, without completing the read, if the
+ * read is too large to run in a single step.
  */
 static bool read_view(struct store *store, const struct store_read_request *req)
 {
@@ -173,8 +174,8 @@ static enum barrier_wait check(struct store *store, const struct store_read_requ
 }
 
 /*
- * Tries to complete a read immediately. If it returns false, *gate and *index describe what the
- * read must wait for.
+ * Tries to complete a read immediately. If the read must wait, returns false and describes the wait
+ * condition in *gate and *index.
  */
 static bool try_read_now(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
@@ -350,7 +351,10 @@ void reads_pump(struct store *store)
     store->iteration_bytes = 0;
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
-        /* leave half of the read budget for new reads, no matter how many reads are queued */
+        /*
+         * leave half of this iteration's limit on bytes read for new reads, no matter how many
+         * reads are queued
+         */
         store->iteration_bytes = half;
     }
 }

@@ -175,7 +175,10 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value,
     return true;
 }
 
-/* Completes an operation. Returns false if the code or the body is invalid. */
+/*
+ * Completes a read-only operation with the result from storaged. Returns false if the result code
+ * or the encoded result is invalid.
+ */
 static bool on_op_result(struct store *store, struct store_read_request *req, uint32_t code,
                          const uint8_t *body, size_t body_bytes)
 {
@@ -196,7 +199,10 @@ static bool on_op_result(struct store *store, struct store_read_request *req, ui
     return true;
 }
 
-/* Emits a page of events and completes the read. Returns false if the code or page is invalid. */
+/*
+ * Passes a page of history events from storaged to the read's `emit` callback, and completes the
+ * read. Returns false if the result code or the page is invalid.
+ */
 static bool on_events(struct store *store, struct store_read_request *req, uint32_t code,
                       const uint8_t *body, size_t body_bytes)
 {
@@ -216,7 +222,10 @@ static bool on_events(struct store *store, struct store_read_request *req, uint3
     return true;
 }
 
-/* Completes a lease query. Returns false if the body is too short. */
+/*
+ * Completes a lease query with the result from storaged. Returns false if the encoded result is too
+ * short.
+ */
 static bool on_leases(struct store *store, struct store_read_request *req, const uint8_t *body,
                       size_t body_bytes)
 {

@@ -49,7 +49,7 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     if (proposals_next_repeat(store, &repeat) && repeat.ns < due.ns) {
         due = repeat;
     }
-    /* Round up, because waking early would waste an iteration. */
+    /* Round up, because waking early would waste an event loop iteration. */
     left_ns = ms_clock_elapsed_ns(now, due);
     left_ms = left_ns / MS_CLOCK_NS_PER_MS + (left_ns % MS_CLOCK_NS_PER_MS != 0);
     return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
@@ -142,7 +142,11 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 
         out->is_open = view_meta(&store->view, &meta) == MS_OK;
         out->applied = meta.applied;
-    } else { /* only storaged can open the engine, so use the index that it publishes */
+        /*
+         * only storaged can open RocksDB, so use the applied index that storaged writes to the
+         * shared metrics page
+         */
+    } else {
         out->is_open = store->barrier.store_open;
         out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,
                                        MS_METRIC_STORE_APPLIED);

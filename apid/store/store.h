@@ -15,7 +15,8 @@
  *
  * The store does not touch the struct after calling call.done, so the callback may free or reuse
  * the struct, or start other calls. Pointers in a result are valid only until the callback returns.
- * They point into the engine's pages or into the ring, so the front end makes the only copy.
+ * They point directly into the engine's pages or the IPC ring buffer, so the data is copied only
+ * once, by the front end.
  */
 #ifndef METASTORE_APID_STORE_STORE_H
 #define METASTORE_APID_STORE_STORE_H
@@ -42,16 +43,16 @@
 
 struct store;
 
-/* Maximum number of pending calls. Further calls fail with STORE_BUSY. */
+/* Maximum number of pending store calls. Further calls fail with STORE_BUSY. */
 #define STORE_CALLS_MAX 16384
 
 /* Maximum number of pending membership changes. */
 #define STORE_MEMBER_CHANGES_MAX 32
 
 enum store_status {
-    STORE_OK, /* the call has a result; see store_result.code */
-    /* With the following statuses, the call had no effect. */
-    STORE_BUSY, /* too many calls are pending */
+    STORE_OK, /* the store call completed; store_result.code holds its outcome */
+    /* With the following statuses, the store call had no effect. */
+    STORE_BUSY, /* too many store calls are pending */
     STORE_TOO_LARGE,
     STORE_CLUSTER_VERSION, /* the command requires a later cluster version */
     STORE_NO_LEADER,
@@ -73,7 +74,10 @@ enum store_status {
     STORE_RAFTD_REPLACED,
 };
 
-/* The result of a call. Fields that do not apply to the kind of call are 0. */
+/*
+ * The result of a store call (a proposal, read, membership change or backup). Fields that do not
+ * apply to that kind of call are 0.
+ */
 struct store_result {
     enum store_status status; /* unless this is STORE_OK, all other fields are 0 */
     uint32_t code;     /* enum ms_result_code, or enum ms_member_code for a membership change */
@@ -94,16 +98,16 @@ typedef void store_done(void *ctx, const struct store_result *result);
 
 struct store_call_kind;
 
-/* Fields common to all kinds of call. */
+/* Fields common to all kinds of store call: proposals, reads, membership changes and backups. */
 struct store_call {
     store_done *done;
     void *ctx;
     struct ms_instant deadline;
     /* The remaining fields are private to the store. */
-    struct store *store; /* NULL unless the call is pending */
+    struct store *store; /* NULL unless this store call is pending */
     const struct store_call_kind *kind;
     struct ms_heap_node timer; /* node in the deadline heap */
-    size_t bytes;              /* memory charged to this call */
+    size_t bytes;              /* memory that this store call counts toward calls_bytes_max */
 };
 
 /* ---- proposals --------------------------------------------------------------------------------*/
@@ -114,7 +118,7 @@ struct store_call {
  */
 struct store_proposal {
     struct store_call call;
-    struct ms_command command; /* the store sets id, ack_seq and the body */
+    struct ms_command command; /* the store fills in the command's id, ack_seq and body */
     const struct ms_op *op;    /* for MS_COMMAND_OP; must have passed ms_op_check() */
     /* extra memory that the caller holds for op; counts toward calls_bytes_max */
     size_t held_bytes;
@@ -135,8 +139,9 @@ void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* A request for one page of events in a key range. */
 struct store_history {
-    struct ms_events_request request; /* the request's filter callback, if set, receives call.ctx */
-    raft_index index;                 /* the read waits until this index is applied */
+    /* if this request has a filter callback, the callback receives the store call's `ctx` */
+    struct ms_events_request request;
+    raft_index index; /* the read waits until this index is applied */
     /*
      * Called with call.ctx for each event in the page. The event is valid only during the callback,
      * and the callback must not call the store. If the callback returns an error, the read fails
@@ -145,14 +150,16 @@ struct store_history {
     ms_event_emit *emit;
 };
 
-/* State of a long read that this process runs in steps. */
+/* State of a large read that apid splits into steps, one per event loop iteration. */
 struct store_steps;
 
-/* A read request. Set exactly one of op, leases and history. */
+/* A read request. Set exactly one of the fields `op`, `leases` and `history`. */
 struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
-    /* A lease query. Its result is bounded, and result.leases gives the position to continue from.
+    /*
+     * A lease query. The size of its result is limited, and result.leases gives the position at
+     * which to continue.
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
@@ -208,8 +215,8 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A membership change. The request is never resent. If raftd dies, it may already have forwarded
- * the request, and a second copy could undo a later change.
+ * A membership change. The request is never resent, even if raftd dies. raftd may already have
+ * forwarded the request to the leader, and a second copy could undo a later change.
  */
 struct store_member_change {
     struct store_call call;
@@ -231,27 +238,28 @@ void store_change_member(struct store *store, struct store_member_change *change
 #define STORE_BACKUPS_MAX 4
 
 /*
- * A snapshot of this node's state, streamed in chunks so that it is never held in memory. The same
- * struct is reused to request each chunk. If storaged restarts during the backup, the next call
- * fails with STORE_CLOSED.
+ * A snapshot of this node's state, streamed in chunks so that the whole snapshot is never held in
+ * memory. The same struct is reused to request each chunk. If storaged restarts during the backup,
+ * the next store_read_backup() fails with STORE_CLOSED.
  */
 struct store_backup {
     struct store_call call;
     /* The remaining fields are private to the store. */
     struct ms_queue_node node;
-    uint64_t request_id; /* backup id sent to storaged; 0 before the first call */
+    uint64_t request_id; /* backup id sent to storaged; 0 before the first store_read_backup() */
     uint64_t offset;     /* offset of the next chunk */
 };
 
 /*
- * Requests the next chunk, which is returned in result.body. result.left_bytes is the size of the
- * remainder. The first call waits for the snapshot to be written, which can take a long time.
+ * Requests the next chunk of a backup. The chunk is returned in result.body, and result.left_bytes
+ * is the number of bytes that remain after it. The first request waits for the snapshot to be
+ * written, which can take a long time.
  */
 void store_read_backup(struct store *store, struct store_backup *backup);
 
 /*
- * Ends a backup. Call this function for every backup, even a complete one, but never while a store
- * call for that backup is pending.
+ * Ends a backup. Call this function for every backup, including a completed one. No
+ * store_read_backup() request for the backup may be pending.
  */
 void store_end_backup(struct store *store, struct store_backup *backup);
 
@@ -282,14 +290,14 @@ struct store_loop {
 };
 
 struct store_options {
-    struct ms_worker *worker; /* used to report protocol violations by sibling workers */
+    struct ms_worker *worker; /* used to report IPC protocol violations by raftd or storaged */
     struct ms_metrics *metrics;
     struct ms_status_page *status_page;
     struct store_loop loop;
-    uint64_t client_id; /* client id for this process's operation ids */
+    uint64_t client_id; /* identifies this process in the ids of the commands that it proposes */
     uint64_t election_timeout_ms;
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
-    size_t calls_bytes_max;    /* limit on the memory held by pending calls */
+    size_t calls_bytes_max;    /* limit on the memory held by pending store calls */
     /*
      * Limit on the bytes read from the memory engine in one event loop iteration. It keeps a burst
      * of large reads from blocking the loop for so long that apid appears hung.
@@ -308,10 +316,13 @@ int store_create(const struct store_options *options, struct store **out, struct
  */
 void store_destroy(struct store *store);
 
-/* Takes ownership of a new link to raftd or storaged, and resends the pending requests. */
+/* Takes ownership of a new IPC link to raftd or storaged, and resends the pending requests. */
 void store_take_link(struct store *store, struct ms_link *link);
 
-/* Handles the exit of raftd or storaged. Drains the old link and closes it. */
+/*
+ * Handles the exit of raftd or storaged. Processes the messages that remain on the IPC link to that
+ * worker, and closes the link.
+ */
 void store_on_peer_down(struct store *store, const struct ms_control_peer_down *down);
 
 /*
@@ -320,7 +331,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
  */
 bool store_prepare_sleep(struct store *store);
 
-/* Handles a bounded batch of pending messages from each link. */
+/* Handles a limited number of pending messages from both raftd and storaged. */
 void store_receive(struct store *store);
 
 /*
@@ -332,9 +343,9 @@ void store_pump(struct store *store, struct ms_instant now);
 /* Returns the milliseconds until store_pump() next has work to do, or -1 if it has none. */
 int store_next_due_ms(const struct store *store, struct ms_instant now);
 
-/* Health of the store and of the sibling workers. */
+/* Health of the store, raftd and storaged. */
 struct store_health {
-    bool has_raft; /* `raft` holds a consistent copy of the status page */
+    bool has_raft; /* true if the `raft` field holds a consistent copy of raftd's status */
     struct ms_raft_status raft;
     bool is_full;    /* the engine is out of memory or disk space */
     uint32_t alarms; /* bit set of the active alarms (MS_ALARM_BIT) */
@@ -342,7 +353,10 @@ struct store_health {
     raft_index applied;
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
     uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
-    /* like storaged_down_ms, but counts until the new storaged sends a message */
+    /*
+     * like storaged_down_ms, but keeps counting until the restarted storaged sends its first
+     * message
+     */
     uint64_t storaged_silent_ms;
 };
 

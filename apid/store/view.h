@@ -2,8 +2,8 @@
  * apid's direct, read-only view of the memory engine.
  *
  * Results are passed to the caller while the read transaction is open, so the API front end copies
- * each value only once, straight from the engine's page. No pointer into the mapping outlives a
- * call.
+ * each value only once, straight from the engine's page. Pointers into the engine's memory-mapped
+ * file are valid only until the function that read them returns.
  */
 #ifndef METASTORE_APID_STORE_VIEW_H
 #define METASTORE_APID_STORE_VIEW_H
@@ -21,7 +21,8 @@
 struct view {
     struct ms_memdb *db; /* NULL while the view is closed */
     struct ms_memdb_read *read;
-    uint64_t epoch;                 /* epoch of the open file, from STORE_OPENED */
+    /* epoch of the open engine file, from STORE_OPENED; changes whenever the file is replaced */
+    uint64_t epoch;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
     /* a read transaction is open, so completion callbacks must not start another transaction */
@@ -41,8 +42,8 @@ void view_close(struct view *view);
 bool view_is_open(const struct view *view);
 
 /*
- * Returns true if the open file is still in its directory, so that a restarted storaged will reuse
- * it.
+ * Returns true if the open memory engine file is still in its directory, in which case a restarted
+ * storaged will reuse the file.
  */
 bool view_is_in_heap_index(const struct view *view);
 
@@ -63,7 +64,7 @@ int view_meta(struct view *view, struct ms_store_meta *out);
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes);
 
 /*
- * Runs one step of a long read in a new read transaction. Returns the result of
+ * Runs one step of a long (multi-step) read in a new read transaction. Returns the result of
  * ms_read_scheduler_step(), or the same errors as view_meta().
  */
 int view_step(struct view *view, struct ms_long_read *read);

@@ -1,5 +1,6 @@
 /*
- * Closes the link to a raftd or storaged that has exited or violated the IPC protocol.
+ * Closes the IPC link to raftd or storaged when that worker has exited or has violated the IPC
+ * protocol.
  */
 #include "apid/store/private.h"
 #include "common/log.h"

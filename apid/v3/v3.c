@@ -106,7 +106,9 @@ bool v3_wants_stream(const struct request_input *input)
     return call != NULL && call->streams == V3_STREAMS_BOTH;
 }
 
-/* Responds in plain text, as etcd does, to an HTTP request that does not start a call. */
+/*
+ * Sends a plain-text response, as etcd does, to an HTTP request that is not a valid etcd v3 call.
+ */
 static void respond_plain_text(struct http_exchange *exchange, int status, const char *text)
 {
     const struct response response = {

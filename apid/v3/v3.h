@@ -39,7 +39,10 @@ bool v3_wants_stream(const struct request_input *input);
 void v3_on_request(struct v3 *v3, struct http_exchange *exchange,
                    const struct request_input *input);
 
-/* Resumes deferred calls and checks the long-lived calls. Call it once per event loop iteration. */
+/*
+ * Resumes the RPCs that were paused or were waiting to decompress a request. Also checks long-lived
+ * RPCs for deadlines and leader changes. Call this function once per event loop iteration.
+ */
 void v3_pump(struct v3 *v3, struct ms_instant now);
 
 /* Returns the milliseconds until v3_pump() has work to do, or -1 if nothing is scheduled. */

@@ -1,6 +1,6 @@
 /*
- * Reads new events from the store once, and dispatches each event to the synced watches that match
- * its key.
+ * Reads each new event from the store once, and dispatches it to the synced (up-to-date) watches
+ * that match its key.
  */
 #include <assert.h>
 #include <limits.h>
@@ -8,7 +8,7 @@
 
 #include "apid/watch/private.h"
 
-/* Delay before retrying a failed read. */
+/* Delay before retrying a failed read of new events. */
 #define RETRY_MS 10
 
 /* Maximum number of pages of new events read per event loop iteration. */
@@ -23,7 +23,10 @@ static bool has_key(const struct watch *watch, const struct ms_kv *kv)
     return ms_key_compare(watch->data, watch->key_bytes, kv->key, kv->key_bytes) == 0;
 }
 
-/* Returns the first watch on exactly this key in the hash chain that starts at `node`, or NULL. */
+/*
+ * Searches the hash chain that starts at `node` for a watch on exactly this key. Returns the first
+ * match, or NULL.
+ */
 static struct watch *next_of_key(struct ms_hash_node *node, const struct ms_kv *kv)
 {
     for (; node != NULL; node = node->next) {
@@ -41,7 +44,7 @@ static struct watch *first_of_key(const struct watch_hub *hub, const struct ms_k
     const struct ms_hash_table *table = &hub->by_key;
 
     if (table->count == 0) {
-        return NULL; /* Avoid the cost of hashing. */
+        return NULL; /* The table is empty, so avoid the cost of hashing the key. */
     }
     return next_of_key(ms_hash_table_find(table, ms_hash_table_hash(table, kv->key, kv->key_bytes)),
                        kv);
@@ -83,8 +86,8 @@ static void mark_unsynced(struct watch *watch, uint64_t revision)
 }
 
 /*
- * Adds the event to the message that the watch is building for the current revision. Returns false
- * if out of memory.
+ * Adds the event to the watch's outgoing message for the current revision. Returns false if out of
+ * memory.
  */
 static bool add_event(struct dispatch *dispatch, struct watch *watch)
 {
@@ -140,7 +143,10 @@ static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
     return true;
 }
 
-/* Marks all messages under construction as ready to send, because their revision is complete. */
+/*
+ * Marks all watch messages that are being built as ready to send. Called once all events of their
+ * revision have been dispatched.
+ */
 static void close_revision(struct watch_hub *hub)
 {
     struct ms_queue_node *node;
@@ -225,7 +231,10 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->is_ready = true;
         return;
     }
-    /* Queue the completed revision before any progress notification that covers it. */
+    /*
+     * If a revision is now complete, queue its messages first, so that they precede any progress
+     * notification for that revision.
+     */
     if (page->next.revision > hub->open_revision) {
         close_revision(hub);
     }
@@ -233,8 +242,8 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
     }
     /*
-     * Never move backward. A store that is being rebuilt may report an earlier position than
-     * before.
+     * Never move the hub's position in history backward. A store that is being rebuilt may report
+     * an earlier position than before.
      */
     if (page->next.revision > hub->next.revision ||
         (page->next.revision == hub->next.revision && page->next.sub > hub->next.sub)) {
@@ -243,8 +252,8 @@ static void on_page(void *ctx, const struct store_result *result)
 }
 
 /*
- * Starts reading the next page of events. If the hub is not ready, the read only fetches the
- * current revision.
+ * Starts reading the next page of events. If the hub does not know its position in history yet, the
+ * read fetches only the current revision.
  */
 static void read_next_page(struct watch_hub *hub)
 {
@@ -281,7 +290,10 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
-/* Cancels the read in progress. The next iteration starts a new read with current parameters. */
+/*
+ * Cancels the hub's read of new events. The next event loop iteration starts a new read with
+ * up-to-date parameters.
+ */
 static void cancel_read(struct watch_hub *hub)
 {
     if (hub->is_reading) {
@@ -333,7 +345,10 @@ static bool is_needed(const struct watch_hub *hub)
     return hub->stream_count > 0;
 }
 
-/* Stops reading when there are no streams, so that commits do not wake this process. */
+/*
+ * Stops reading events when there are no watch streams, so that writes to the store do not wake
+ * this process.
+ */
 static void go_idle(struct watch_hub *hub)
 {
     cancel_read(hub);

@@ -15,8 +15,8 @@
 struct interval_tree_node {
     struct ms_key_range
         /*
-         * The key range, which must not be a single key. Its start and end keys are borrowed while
-         * the node is in the tree.
+         * The key range, which must have a range end rather than select a single key. Its start and
+         * end keys are borrowed while the node is in the tree.
          */
         range;
     /* ---- private to the tree ---- */

@@ -154,7 +154,10 @@ void message_ready(struct message *message)
 
 /* ---- sending ---- */
 
-/* Returns how many events, starting at position `first`, belong in the next fragment. */
+/*
+ * Returns how many of a message's events, starting at position `first`, go into the next fragment
+ * when the message is split.
+ */
 static size_t fragment_length(const struct message *message, size_t first)
 {
     size_t bytes = 0;

@@ -22,20 +22,20 @@
 #include "common/ipc/metrics.h"
 
 /*
- * When a stream has this many unsent bytes, its watches become unsynced. A single large revision
- * may exceed the limit.
+ * When a stream has this many unsent bytes, its watches become unsynced and later catch up from
+ * history. The events of a single large revision may exceed this limit.
  */
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
 /*
- * A stream may always hold this many unsent bytes, regardless of the global limit. This allowance
- * keeps slow clients from blocking a client that is reading.
+ * A stream may always hold this many unsent bytes, even if the limit on unsent data for all streams
+ * is reached. Slow clients therefore cannot block a client that keeps reading.
  */
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * A synced watch becomes unsynced if its message for one revision exceeds this size. Also the
- * target size of a fragment.
+ * If a synced watch's message for one revision exceeds this size, the watch becomes unsynced. This
+ * is also the target size of each fragment when a large message is split.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -66,10 +66,15 @@ struct message {
     struct watch_stream *stream;
     enum message_kind kind;
     int64_t id;
-    unsigned flags;    /* The watch's flags. */
-    uint64_t revision; /* The store's revision, or the compaction revision for MESSAGE_COMPACTED. */
-    bool is_fragment;  /* True if the last event's revision continues in the next message. */
-    size_t bytes;      /* Total size of the events. */
+    unsigned flags; /* The watch's flags. */
+    /* The store's current revision. For MESSAGE_COMPACTED, the compaction revision instead. */
+    uint64_t revision;
+    /*
+     * True if the next message holds more events with the same revision as this message's last
+     * event.
+     */
+    bool is_fragment;
+    size_t bytes; /* Total size of the events. */
     size_t count;
     size_t capacity;
     struct watch_event **events; /* The message holds a reference to each event. */
@@ -95,7 +100,7 @@ struct watch {
     union {
         /* For a synced watch, the message being built for the current revision, or NULL. */
         struct message *open;
-        struct unsynced *unsynced; /* If unsynced: the replay state. */
+        struct unsynced *unsynced; /* For an unsynced watch, the state of its replay of history. */
     };
     uint64_t from; /* First revision that the watch still needs. */
     int64_t id;
@@ -103,19 +108,23 @@ struct watch {
     uint16_t end_bytes;
     uint8_t flags; /* Bits from enum watch_flag. */
     bool is_unsynced;
-    bool had_events; /* True if events were delivered since the last progress check. */
+    /*
+     * True if events were delivered since the last check of whether this watch needs a progress
+     * notification.
+     */
+    bool had_events;
     uint8_t data[];
 };
 
-/* Replay state of an unsynced watch. */
+/* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
      * Links the watch into hub->unsynced or stream->parked. The node is in neither queue while a
-     * reader serves the watch.
+     * struct reader is reading history for the watch.
      */
     struct ms_queue_node node;
     struct watch *watch;
-    struct reader *reader; /* The assigned reader, or NULL. */
+    struct reader *reader; /* The reader that is reading history for this watch, or NULL. */
 };
 
 /* Reads history for one unsynced watch at a time. */
@@ -145,26 +154,40 @@ struct watch_hub {
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    bool is_ready;              /* True once the hub knows its position in history (`next`). */
+    /*
+     * True once the hub knows the position in history from which to read new events (the `next`
+     * field).
+     */
+    bool is_ready;
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
-    /* Commit time of the newest events that are ready to send, or 0 if there are none. */
+    /*
+     * Time at which storaged committed the newest ready-to-send events to the storage engine, or 0
+     * if there are no such events. Used to measure watch delay.
+     */
     struct ms_instant commit_at;
-    /* Applied index as of the last read. 0 makes the next read run without waiting. */
+    /*
+     * The store's applied index at the hub's last read of events. If it is 0, the next read does
+     * not wait for new entries to be applied.
+     */
     raft_index applied;
-    /* Revision of the messages that are still being built (the `open` queue). */
+    /* Revision of the messages that are still being built, which are in hub->open. */
     uint64_t open_revision;
-    struct ms_queue open;  /* Messages for a revision that may still be incomplete. */
+    /* Messages that are still being built, because more events of their revision may follow. */
+    struct ms_queue open;
     struct ms_queue ready; /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
-    struct ms_queue unsynced;   /* Unsynced watches waiting for a reader. */
+    struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /* Lower bound on the revisions that unsynced watches need, or UINT64_MAX. */
     uint64_t unsynced_hold;
     struct ms_instant hold_scan_at; /* Time at which unsynced_hold is computed again. */
 
-    /* Streams for each progress interval, ordered by progress_due. */
+    /*
+     * All streams, in one queue per progress notification interval. Each queue is ordered by
+     * progress_due.
+     */
     struct ms_queue streams[WATCH_INTERVAL_COUNT];
     struct ms_queue progress_requests; /* Streams with a pending progress request. */
     struct ms_queue waiting;           /* Streams waiting for their on_ready callback. */
@@ -194,8 +217,8 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
 /* ---- hub.c ----------------------------------------------------------------------------------- */
 
 /*
- * Returns true if the hub has already started dispatching revision `from`. A watch starting there
- * must read from history.
+ * Returns true if the hub has already started dispatching the revision given in `from`. A watch
+ * that starts at that revision must read from history.
  */
 static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 {
@@ -219,7 +242,10 @@ void streams_pump(struct watch_hub *hub, struct ms_instant now);
 /* Ends the streams that have failed, or all streams if the hub is draining. */
 void streams_end(struct watch_hub *hub);
 
-/* Stores the time of the next progress check in *out. Returns false if there are no streams. */
+/*
+ * Sets *out to the next time at which a stream may need a progress notification. Returns false if
+ * there are no streams.
+ */
 bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 
 /* ---- unsynced.c ---- */
@@ -228,8 +254,8 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out);
 void unsynced_init(struct watch_hub *hub);
 
 /*
- * Marks a watch as unsynced, so that it replays history from revision `from`. Fails the stream if
- * out of memory.
+ * Marks a watch as unsynced, so that it replays history starting at revision `from`. If memory runs
+ * out, marks the watch's stream as failed.
  */
 void unsynced_add(struct watch *watch, uint64_t from);
 
@@ -268,7 +294,9 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
 /* Removes a message from its queues, releases its events and frees it. */
 void message_destroy(struct message *message);
 
-/* Appends an event to the message and takes a reference to it. Returns MS_ENOMEM on failure. */
+/*
+ * Appends an event to the message and takes a reference to the event. Returns MS_ENOMEM on failure.
+ */
 int message_add(struct message *message, struct watch_event *event);
 
 /* Releases all but the first `count` events of the message. */
@@ -304,8 +332,9 @@ bool stream_has_capacity(const struct watch_stream *stream);
 void watches_init(struct watch_hub *hub);
 
 /*
- * Creates a watch and adds it to the lookup tables. Uses the requested id, or an unused id if
- * request->id is 0. Returns NULL if out of memory or at WATCHES_BYTES_MAX.
+ * Creates a watch and adds it to the lookup tables. The watch gets the requested id, or an unused
+ * id if request->id is 0. Returns NULL if memory is exhausted or the WATCHES_BYTES_MAX limit is
+ * reached.
  */
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
 

@@ -29,7 +29,10 @@ void slab_init(struct slab *slab)
     }
 }
 
-/* Returns the size class for an object. A class of SLAB_SIZES or more is too large for a slot. */
+/*
+ * Returns the size class for an object. A result of SLAB_SIZES or more means that the object is too
+ * large for any slot.
+ */
 static size_t size_class(size_t size_bytes)
 {
     return (size_bytes + SLAB_STEP_BYTES - 1) / SLAB_STEP_BYTES - 1;

@@ -118,8 +118,9 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the watch starts after the hub's next revision. A progress notification could
- * then make the client resume from revisions that it has already received from another member.
+ * Returns true if the watch's start revision is beyond the next revision that the hub will
+ * dispatch. A progress notification for such a watch could make the client resume from a revision
+ * that it has already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {
@@ -222,7 +223,10 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
 
 /* ---- ending streams ---- */
 
-/* The loop is safe because on_end removes only its own stream from the queue. */
+/*
+ * Iterating over the streams here is safe, because each on_end callback removes only its own stream
+ * from the queue.
+ */
 void streams_end(struct watch_hub *hub)
 {
     const bool was_in_outage = hub->is_in_outage;

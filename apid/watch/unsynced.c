@@ -22,7 +22,10 @@
  */
 #define REVISION_BYTES_MAX ((size_t)64 << 20)
 
-/* With WATCH_BATCH, pages are accumulated until one of these limits is reached. */
+/*
+ * For a watch with the WATCH_BATCH flag, pages of history are combined into one message until one
+ * of these limits is reached.
+ */
 #define BATCH_EVENTS 1000
 #define BATCH_BYTES  ((size_t)16 << 20)
 
@@ -35,8 +38,8 @@ void unsynced_init(struct watch_hub *hub)
 }
 
 /*
- * Queues an unsynced watch to wait for a history reader, or pauses the watch if its stream's
- * backlog is full.
+ * Adds an unsynced watch to the queue for a history reader. If the watch's stream has too much
+ * unsent data, pauses the watch instead.
  */
 static void enqueue(struct unsynced *unsynced)
 {
@@ -108,7 +111,10 @@ void watch_stream_drained(struct watch_stream *stream)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Queues the first `count` events that the reader collected, and discards the rest. */
+/*
+ * Queues the first `count` events that the history reader collected for sending, and discards the
+ * rest.
+ */
 static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
     struct message *message = reader->message;
@@ -151,7 +157,10 @@ static void mark_synced(struct reader *reader, uint64_t from)
     watch->from = from;
 }
 
-/* Frees the reader and requeues its watch, to resume at revision `from`. */
+/*
+ * Releases a history reader for other work and requeues its watch. The watch will resume at
+ * revision `from`.
+ */
 static void requeue(struct reader *reader, uint64_t from)
 {
     struct unsynced *unsynced = reader->unsynced;
@@ -175,7 +184,10 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
     message_ready(message);
 }
 
-/* Fails the watch's stream and frees the reader. The client must reconnect. */
+/*
+ * Marks the stream of the reader's watch as failed, and releases the history reader for other work.
+ * The client must reconnect.
+ */
 static void fail_reader(struct reader *reader)
 {
     stream_fail(reader->unsynced->watch->stream);
@@ -183,8 +195,8 @@ static void fail_reader(struct reader *reader)
 }
 
 /*
- * Queues part of a very large revision as a fragment. One event is held back, so that the final
- * message is not empty.
+ * Queues some events of a very large revision as a fragment (a partial message). One event is held
+ * back, so that the revision's final message is not empty.
  */
 static void queue_fragment(struct reader *reader, uint64_t revision)
 {
@@ -195,7 +207,7 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
         fail_reader(reader);
         return;
     }
-    /* The first event uses inline storage, so this cannot fail. */
+    /* A message stores its first event without allocating, so this call cannot fail. */
     (void)message_add(rest, part->events[part->count - 1]);
     part->flags |= WATCH_FRAGMENTS;
     part->is_fragment = true;
@@ -205,9 +217,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page that is not the last. Complete revisions are queued, and the incomplete revision
- * after them is read again later. If no revision is complete yet, the reader continues with the
- * next page.
+ * Handles a page of history when more pages follow. The events of complete revisions are queued for
+ * sending, and an incomplete revision at the end is read again later. If no revision is complete
+ * yet, the reader continues with the next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -234,7 +246,10 @@ static void on_page(void *ctx, const struct store_result *result)
 
     reader->is_reading = false;
     if (result->status != STORE_OK && reader->sent_fragment) {
-        /* Restarting the revision would duplicate the fragment already sent. */
+        /*
+         * The read failed after part of a revision was sent. Reading that revision again would send
+         * duplicate events.
+         */
         fail_reader(reader);
         return;
     }
@@ -306,7 +321,10 @@ static bool can_assign_reader(const struct watch_hub *hub)
     return !ms_queue_is_empty(&hub->unsynced) && hub_has_capacity(hub);
 }
 
-/* Returns true if the reader has a watch to serve, assigning the next queued watch if necessary. */
+/*
+ * Returns true if the history reader has a watch to read for. An idle reader is first assigned the
+ * next waiting watch.
+ */
 static bool acquire_watch(struct reader *reader)
 {
     if (reader->unsynced != NULL) {
@@ -319,7 +337,11 @@ static bool acquire_watch(struct reader *reader)
         if (stream_has_capacity(unsynced->watch->stream)) {
             return assign_reader(reader, unsynced);
         }
-        enqueue(unsynced); /* The stream's backlog filled up while this watch was queued. */
+        /*
+         * The watch's stream reached its limit on unsent data while the watch was waiting for a
+         * history reader.
+         */
+        enqueue(unsynced);
     }
     return false;
 }

@@ -46,8 +46,12 @@ struct watch_message {
     uint64_t revision;
     const struct watch_event *const *events;
     size_t count;
-    bool has_prev;    /* True if the watch requested previous values. */
-    bool is_fragment; /* True if the last event's revision continues in the next message. */
+    bool has_prev; /* True if the watch requested previous values. */
+    /*
+     * True if the next message holds more events with the same revision as this message's last
+     * event.
+     */
+    bool is_fragment;
 };
 
 enum watch_end {
@@ -57,7 +61,10 @@ enum watch_end {
 };
 
 struct watch_calls {
-    /* Called from watch_pump() when the hub is ready; see watch_wait(). */
+    /*
+     * Called from watch_pump() once the hub knows the current revision, so that watches can be
+     * added; see watch_wait().
+     */
     void (*on_ready)(void *ctx);
     void (*on_events)(void *ctx, const struct watch_message *message);
     /*
@@ -66,13 +73,13 @@ struct watch_calls {
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
-     * Reports that all events up to `revision` were delivered. id is WATCH_ALL or the id of a watch
-     * with WATCH_PROGRESS.
+     * Reports that all events up to `revision` were delivered. `id` is WATCH_ALL for the whole
+     * stream, or the id of a watch that has the WATCH_PROGRESS flag.
      */
     void (*on_progress)(void *ctx, int64_t id, uint64_t revision);
     /*
-     * Makes the front end close the stream. The callback must call watch_stream_fini() before it
-     * returns.
+     * Tells the API front end to close the stream. The callback must call watch_stream_fini()
+     * before it returns.
      */
     void (*on_end)(void *ctx, enum watch_end why);
     /*
@@ -104,9 +111,10 @@ struct watch_stream {
     bool ends_in_outage;
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
-    struct ms_queue_node node;      /* Links the stream into hub->streams. */
-    struct ms_instant progress_due; /* Time of the next progress check. */
-    struct ms_queue watches;        /* All watches of the stream. */
+    struct ms_queue_node node; /* Links the stream into hub->streams. */
+    /* Next time at which the stream's watches may need a progress notification. */
+    struct ms_instant progress_due;
+    struct ms_queue watches; /* All watches of the stream. */
     /* Unsynced watches that are paused until the client reads its backlog. */
     struct ms_queue parked;
     struct ms_queue_node waiting; /* Links the stream into hub->waiting; see watch_wait(). */
@@ -134,9 +142,9 @@ void watch_stream_fini(struct watch_stream *stream);
 void watch_stream_drained(struct watch_stream *stream);
 
 /*
- * Requests a progress notification for the whole stream. on_progress is called with WATCH_ALL once
- * every watch of the stream is synced. The request is dropped if, at that point, any watch has a
- * start revision beyond the hub's next revision.
+ * Requests a progress notification for the whole stream. Once every watch of the stream is synced,
+ * on_progress is called with WATCH_ALL. However, the request is dropped if any watch then has a
+ * start revision beyond the next revision that the hub will dispatch.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -148,7 +156,8 @@ enum watch_flag {
     WATCH_NO_DELETES = 4,
     WATCH_PROGRESS = 8,
     WATCH_FRAGMENTS = 16, /* A large revision may be split across several messages. */
-    WATCH_BATCH = 32,     /* The first message may combine several pages of history. */
+    /* The watch's first message may combine the events from several pages of history. */
+    WATCH_BATCH = 32,
 };
 
 struct watch_request {
@@ -162,8 +171,8 @@ struct watch_request {
 bool watch_is_ready(const struct watch_hub *hub);
 
 /*
- * Requests one on_ready callback when the hub is ready. The callback never runs from within this
- * call.
+ * Requests a single on_ready callback once watches can be added (see watch_is_ready()). The
+ * callback never runs before this function returns.
  */
 void watch_wait(struct watch_stream *stream);
 

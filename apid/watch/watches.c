@@ -33,7 +33,10 @@ void watches_init(struct watch_hub *hub)
     slab_init(&hub->slab);
     ms_hash_table_init(&hub->by_key, hash_by_key);
     ms_hash_table_init(&hub->by_id, hash_by_id);
-    /* The tree needs a seed that clients cannot guess. Derive it from a table's secret. */
+    /*
+     * The interval tree needs a seed that clients cannot guess. Derive the seed from the secret key
+     * of a hash table.
+     */
     interval_tree_init(&hub->ranges, ms_hash_table_hash(&hub->by_id, "", 0));
 }
 

@@ -22,20 +22,25 @@
 #include "common/types.h"
 
 /*
- * A link is a pair of rings between two workers. The worker named first below is the link's "left"
- * end.
+ * A link is a pair of shared-memory ring buffers between two workers. In each comment below, the
+ * worker named first is the link's "left" end.
  */
 enum ms_link_kind {
-    MS_LINK_API_RAFT = 1,   /* apid <-> raftd: proposals and ReadIndex requests */
-    MS_LINK_API_STORE = 2,  /* apid <-> storaged: results, applied-index waits and reads */
-    MS_LINK_RAFT_LOG = 3,   /* raftd <-> storaged's log thread: log appends and acks */
-    MS_LINK_RAFT_APPLY = 4, /* raftd <-> storaged's main thread: apply, log reads, snapshots */
+    MS_LINK_API_RAFT = 1, /* apid <-> raftd: proposals and ReadIndex requests */
+    /* apid <-> storaged: results of proposals, waits for an applied index, and reads */
+    MS_LINK_API_STORE = 2,
+    MS_LINK_RAFT_LOG = 3, /* raftd <-> storaged's log thread: log appends and acks */
+    /* raftd <-> storaged's main thread: applying entries, reading the log, and snapshots */
+    MS_LINK_RAFT_APPLY = 4,
 };
 #define MS_LINK_KIND_COUNT 5
 
 #define MS_PAYLOAD_NONE  0
 #define MS_PAYLOAD_BYTES 1
-/* The payload may exceed one ring record. ms_link_send_long() splits it into parts. */
+/*
+ * The payload may be larger than one record in the ring buffer. ms_link_send_long() splits such a
+ * payload into parts.
+ */
 #define MS_PAYLOAD_LONG 2
 
 /* clang-format off */
@@ -113,7 +118,10 @@ enum ms_ipc_type {
  */
 struct ms_propose {
     struct ms_op_id id;
-    /* CLOCK_BOOTTIME; raftd may reject the proposal if there is no leader by then */
+    /*
+     * deadline on CLOCK_BOOTTIME; raftd may reject the proposal if there is still no leader at that
+     * time
+     */
     uint64_t deadline_ns;
 };
 
@@ -128,7 +136,10 @@ enum ms_reject_reason {
     MS_REJECTED_VERSION = 7,     /* the command is not valid in the current cluster version */
 };
 
-/* PROPOSE_REJECTED: this copy of the proposal did not enter the log. */
+/*
+ * PROPOSE_REJECTED: one copy of a proposal did not enter the Raft log. If apid resent the proposal,
+ * another copy may still be applied.
+ */
 struct ms_propose_rejected {
     struct ms_op_id id;
     uint32_t reason; /* enum ms_reject_reason */
@@ -145,8 +156,9 @@ struct ms_read_index {
 };
 
 /*
- * READ_READY: the response to READ_INDEX. Reads are safe once applied >= index. On failure, reason
- * is an enum ms_reject_reason and index is 0. On success, reason is 0.
+ * READ_READY: the response to READ_INDEX. On success, `reason` is 0, and reads are safe once the
+ * store has applied the log up to `index`. On failure, `reason` is an enum ms_reject_reason and
+ * `index` is 0.
  */
 struct ms_read_ready {
     uint64_t request;
@@ -198,9 +210,9 @@ struct ms_hard_state {
 };
 
 /*
- * LOG_STATE: reports the durable state of the log. It is the first message on every new log link.
- * The payload is the encoded membership (common/conf_state.h) as of the applied index in
- * APPLY_STATE.
+ * LOG_STATE: reports the durable state of the Raft log. It is the first message on every new
+ * MS_LINK_RAFT_LOG link. The payload is the encoded membership (common/conf_state.h) as of the
+ * applied index that the APPLY_STATE message reports.
  */
 struct ms_log_state {
     struct ms_hard_state hard_state;
@@ -218,7 +230,8 @@ struct ms_log_state {
  * acknowledges them with one LOG_DURABLE.
  */
 struct ms_log_append {
-    uint64_t seq; /* consecutive, starting at 1 on each new link */
+    /* sequence number of this log request; consecutive, starting at 1 on each new link */
+    uint64_t seq;
     struct ms_hard_state hard_state;
     raft_index first_index;
     uint32_t count;
@@ -233,15 +246,15 @@ struct ms_log_durable {
 };
 
 /*
- * LOG_CONF: durably records the membership (the payload, common/conf_state.h) that results from
- * applying the entry at index. It is sequenced and acknowledged like LOG_APPEND. raftd sends the
- * entry to the state machine only after this record is acknowledged, so a state machine rebuilt
- * from the log finds every membership that it needs.
+ * LOG_CONF: durably records the membership that results from applying the entry at `index`. The
+ * payload is that membership (common/conf_state.h). The message has a sequence number and is
+ * acknowledged like LOG_APPEND. raftd sends the entry to the state machine only after the
+ * acknowledgment, so a state machine rebuilt from the log finds every membership that it needs.
  *
- * The record is discarded if a later LOG_APPEND overwrites the entry at index. Only committed conf
- * changes get a record, and each gets one even if the change has no effect. The newest record is
- * therefore a lower bound on the commit index, and any conf change after it has not been applied
- * yet.
+ * The membership record is discarded if a later LOG_APPEND overwrites the entry at `index`. Records
+ * are written only for committed configuration changes, and for every such change, even if it has
+ * no effect. The index of the newest record is therefore a lower bound on the commit index, and no
+ * configuration change after that index has been applied yet.
  */
 struct ms_log_conf {
     uint64_t seq;
@@ -251,11 +264,11 @@ struct ms_log_conf {
 /*
  * LOG_SNAPSHOT: resets the log to start after the snapshot at index and term. SNAP_PROGRESS must
  * have reported that snapshot as complete. The payload is the membership as of index. The reset and
- * the hard state become durable atomically. The message is sequenced and acknowledged like
- * LOG_APPEND.
+ * the hard state become durable atomically. The message has a sequence number and is acknowledged
+ * like LOG_APPEND.
  *
- * Resending is safe. If the log contains that entry with that term, or starts directly after it,
- * the following entries are kept (Raft section 7).
+ * Resending is safe. If the log contains the snapshot's last entry (same index and term), or starts
+ * directly after that entry, the later entries are kept (Raft section 7).
  */
 struct ms_log_snapshot {
     uint64_t seq;
@@ -264,7 +277,7 @@ struct ms_log_snapshot {
     raft_term term;
 };
 
-/* The disk space level of the log. */
+/* How much free space remains on the disk that holds the Raft log. */
 enum ms_log_space_level {
     MS_LOG_SPACE_OK = 0,
     MS_LOG_SPACE_LOW = 1, /* commands that grow the store are rejected (common/kv/space_policy.h) */
@@ -272,9 +285,9 @@ enum ms_log_space_level {
 };
 
 /*
- * LOG_SPACE: reports a change in the disk space level or the write stall state. If the level does
- * not allow a proposal, raftd rejects the proposal with MS_REJECTED_NO_SPACE. During a write stall,
- * commands that grow the store wait while storaged reclaims space.
+ * LOG_SPACE: reports that the log's disk space level has changed, or that a write stall has started
+ * or ended. raftd rejects proposals that the level does not allow with MS_REJECTED_NO_SPACE. During
+ * a write stall, commands that grow the store wait while storaged reclaims space.
  */
 struct ms_log_space {
     uint32_t level; /* enum ms_log_space_level */
@@ -284,8 +297,8 @@ struct ms_log_space {
 /* ---- raftd <-> storaged, apply ------------------------------------------------------------- */
 
 /*
- * APPLY_STATE: reports the state machine's position. It is the first message on every new apply
- * link.
+ * APPLY_STATE: reports how far the state machine has applied the log. It is the first message on
+ * every new MS_LINK_RAFT_APPLY link.
  */
 struct ms_apply_state {
     raft_index applied;
@@ -295,9 +308,10 @@ struct ms_apply_state {
 };
 
 /*
- * APPLY_ENTRIES: delivers committed, locally durable entries in order. Entries at or below the
- * applied index are skipped. A gap is a protocol violation. raftd's core applies conf changes
- * itself and sends the resulting membership in APPLY_CONF.
+ * APPLY_ENTRIES: delivers committed, locally durable entries to the state machine, in order.
+ * Entries at or below the applied index are skipped. A gap between indexes is a protocol violation.
+ * raftd applies configuration changes to the Raft core itself, and sends the resulting membership
+ * in APPLY_CONF.
  */
 struct ms_apply_entries {
     raft_index first_index;
@@ -307,8 +321,8 @@ struct ms_apply_entries {
 
 /*
  * APPLY_CONF: the payload is the membership that results from the entry at `index`. That entry
- * follows in the next APPLY_ENTRIES. storaged commits the entry and the membership to the engine
- * together.
+ * follows in the next APPLY_ENTRIES. storaged writes the entry's effect and the membership to the
+ * storage engine atomically.
  */
 struct ms_apply_conf {
     raft_index index;
@@ -341,7 +355,8 @@ struct ms_log_entries {
 
 /*
  * LOG_TERMS_READ: requests the indexes at which terms begin in the durable log. The response is
- * LOG_TERMS, whose payload is `count` ms_log_term_run structs in ascending order.
+ * LOG_TERMS, whose payload is an array of struct ms_log_term_run, with `count` elements in
+ * ascending order.
  *
  * A run is a sequence of entries with the same term. The first run starts at first_index - 1, the
  * last compacted entry. Each run extends to the start of the next, and the last run extends to
@@ -399,8 +414,9 @@ struct ms_state_status {
 
 /*
  * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses the session id, and
- * several sessions may be open. If no snapshot reaches min_index, storaged creates one first,
- * because a new member cannot start from a snapshot that predates its addition.
+ * several sessions may be open. If no snapshot includes the entry at min_index, storaged first
+ * creates a new snapshot. This is needed because a new member cannot start from a snapshot taken
+ * before the member was added.
  *
  * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
  * snapshot stays readable until SNAP_CLOSE or until the link closes. While the session is open, the
@@ -439,8 +455,8 @@ struct ms_snap_data {
     uint64_t session;
     uint64_t offset;
     /*
-     * MS_OK or MS_ERANGE keep the session open. MS_EIO, MS_ECORRUPT and MS_ENOENT (unknown session)
-     * end it.
+     * After MS_OK or MS_ERANGE, the snapshot session stays open. MS_EIO, MS_ECORRUPT and MS_ENOENT
+     * (unknown session) end the session.
      */
     int32_t status;
     uint32_t pad;
@@ -462,12 +478,13 @@ struct ms_snap_reverify {
 #define MS_SNAP_CHUNK_BYTES (128u * 1024u)
 
 /*
- * Receiving a snapshot from the leader. SNAP_RECEIVE starts a transfer, or resumes a partial one
- * with the same index, term and size. The first SNAP_PROGRESS reports the offset to send from.
+ * Messages with which raftd passes a snapshot from the leader to storaged. SNAP_RECEIVE starts a
+ * transfer, or resumes a partial one with the same index, term and size. The first SNAP_PROGRESS
+ * reports the offset to send from.
  *
- * SNAP_WRITE then carries consecutive bytes, at most MS_SNAP_WINDOW_BYTES beyond the last
- * SNAP_PROGRESS. Each SNAP_PROGRESS acknowledges all earlier writes. Only one transfer is active at
- * a time, and a new SNAP_RECEIVE silently ends the previous one.
+ * SNAP_WRITE then carries consecutive bytes, at most MS_SNAP_WINDOW_BYTES beyond the offset in the
+ * last SNAP_PROGRESS. Each SNAP_PROGRESS acknowledges all earlier writes. Only one transfer is
+ * active at a time, and a new SNAP_RECEIVE silently ends the previous one.
  */
 #define MS_SNAP_WINDOW_BYTES (1024u * 1024u)
 
@@ -500,8 +517,8 @@ struct ms_snap_progress {
 };
 
 /*
- * SNAP_ABANDON: the sender has disconnected. The partial file is kept, so that a later SNAP_RECEIVE
- * can resume it.
+ * SNAP_ABANDON: the member that was sending a snapshot has disconnected. The partial file is kept,
+ * so that a later SNAP_RECEIVE can resume the transfer.
  */
 struct ms_snap_abandon {
     uint64_t transfer;
@@ -510,11 +527,11 @@ struct ms_snap_abandon {
 /*
  * APPLY_SNAPSHOT: replaces the state machine with the snapshot at index. It is sent after
  * LOG_SNAPSHOT is durable. storaged installs the snapshot, sends STORE_OPENED to the apids, and
- * then responds with APPLY_DONE (applied = index). Until then, it handles no other message on the
- * link.
+ * then responds with APPLY_DONE (applied = index). Until then, storaged handles no other message on
+ * this link.
  *
  * If raftd or storaged dies before that response, storaged completes the installation by itself.
- * APPLY_STATE therefore always reports an applied index that is contiguous with the log.
+ * APPLY_STATE therefore always reports an applied index from which the log continues without a gap.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -524,19 +541,19 @@ struct ms_apply_snapshot {
 /* ---- apid <-> storaged --------------------------------------------------------------------- */
 
 /*
- * STORE_OPENED: the first message on every new link, repeated whenever the engine's file is
- * replaced. The payload is the directory of the memory engine. Without a payload, apid must read
- * through STORE_GET and STORE_READ. Reads that skip ReadIndex must wait until applied
- * >= read_floor.
+ * STORE_OPENED: the first message from storaged on every new link to apid. It is sent again
+ * whenever the storage engine's file is replaced. The payload is the directory of the memory
+ * engine. If there is no payload, apid must read through STORE_GET and STORE_READ. Reads that skip
+ * ReadIndex must wait until the applied index reaches read_floor.
  */
 struct ms_store_opened {
-    uint64_t epoch; /* changes whenever the file is replaced */
+    uint64_t epoch; /* changes whenever the storage engine's file is replaced */
     raft_index read_floor;
 };
 
 /*
- * APPLY_RESULT: the result of a proposal, sent after its effect is committed in the engine. The
- * payload is the result body (common/kv/result.h).
+ * APPLY_RESULT: the result of a proposal, sent after the storage engine has committed the
+ * proposal's effect. The payload is the encoded result (common/kv/result.h).
  */
 struct ms_apply_result {
     struct ms_op_id id;
@@ -557,9 +574,10 @@ struct ms_wait_done {
 };
 
 /*
- * STORE_SPACE: reports whether the engine is full and which alarms are active. It is sent after
- * STORE_OPENED on every new link, and on every change. It precedes the result of the command that
- * changed the alarms. While memory_full is set, puts are rejected with HTTP 507.
+ * STORE_SPACE: reports whether the storage engine is full and which alarms are active. storaged
+ * sends it after STORE_OPENED on every new link, and whenever either value changes. If a command
+ * changes the alarms, this message is sent before that command's result. While memory_full is set,
+ * puts are rejected with HTTP 507.
  */
 struct ms_store_space {
     uint32_t memory_full;
@@ -604,9 +622,10 @@ struct ms_store_value {
 
 enum ms_store_read_kind {
     /*
-     * The payload is a read-only operation (common/kv/op.h). The response has a result body
-     * (common/kv/result.h) if its code is MS_RESULT_OK. A long read runs in steps
-     * (common/kv/read_scheduler.h) and is dropped without a response at its deadline.
+     * The payload is a read-only operation (common/kv/op.h). If the response's code is
+     * MS_RESULT_OK, the response carries the encoded result (common/kv/result.h). A large read runs
+     * in several steps (common/kv/read_scheduler.h). If its deadline passes first, the read is
+     * dropped without a response.
      */
     MS_STORE_READ_OP = 1,
     /*
@@ -618,7 +637,7 @@ enum ms_store_read_kind {
     MS_STORE_READ_LEASES = 3,
 };
 
-/* STORE_READ: performs any other read. The response is STORE_RESULT. */
+/* STORE_READ: performs any read that STORE_GET does not cover. The response is STORE_RESULT. */
 struct ms_store_read {
     uint64_t request; /* never 0 */
     raft_index index;
@@ -627,7 +646,10 @@ struct ms_store_read {
     uint32_t pad;
     union {
         struct {
-            /* page size limit of a range read (get.page_bytes); not encoded in the payload */
+            /*
+             * get.page_bytes of a range read (its page size limit), which the encoded operation
+             * does not include
+             */
             uint64_t page_bytes;
         } op;
         struct {
@@ -644,19 +666,25 @@ struct ms_store_read {
 struct ms_store_result {
     uint64_t request;
     uint32_t code; /* enum ms_result_code */
-    /* 1 if storaged has too many long reads or is out of memory; code and payload are then unset */
+    /*
+     * 1 if storaged rejected the read because it has too many large reads queued or is out of
+     * memory; the code and payload are then unset
+     */
     uint32_t is_busy;
 };
 
 /*
- * BACKUP_READ: requests the next chunk of a client backup. The backup is a snapshot that is at
- * least as new as the first BACKUP_READ, followed by zero padding
- * (storaged/snapshot/sha256_trailer.h). Each request gets one BACKUP_CHUNK, and the first waits
- * until the snapshot exists. The chunk that reaches size_bytes is the last.
+ * BACKUP_READ: requests the next chunk of a backup for a client. The backup consists of a snapshot
+ * followed by zero padding (storaged/snapshot/sha256_trailer.h). The snapshot is at least as new as
+ * the state at the time of the first BACKUP_READ.
+ *
+ * Each request is followed by one BACKUP_CHUNK response. The first response is delayed until the
+ * snapshot exists. The chunk that ends at offset size_bytes is the last.
  */
 struct ms_backup_read {
-    uint64_t request; /* backup id, shared by all its chunks; unique within one apid incarnation */
-    uint64_t offset;  /* 0 starts the backup */
+    /* backup id, shared by all chunks of the backup; unique within one run of the apid process */
+    uint64_t request;
+    uint64_t offset; /* byte offset of the requested chunk; 0 starts the backup */
 };
 
 struct ms_backup_chunk {

@@ -64,8 +64,8 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    struct ms_err *err)
 {
     /*
-     * Maps each descriptor of the left end to its meaning at the right end: the rings and the
-     * doorbells are swapped.
+     * Maps each descriptor of a link's left end to its role at the right end. The two ends swap the
+     * incoming and outgoing rings, and the two wakeup eventfds.
      */
     static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,
@@ -167,7 +167,8 @@ out:
     if (rc != MS_OK) {
         ms_link_fini(&attached);
     }
-    close_all(fds, MS_LINK_FD_COUNT); /* the mappings keep the rings alive */
+    /* the descriptors are no longer needed, because the memory mappings keep the rings alive */
+    close_all(fds, MS_LINK_FD_COUNT);
     return rc;
 }
 

@@ -1,5 +1,6 @@
 /*
- * The buffer grows with the data actually received, never with a length that the sender claims.
+ * Reassembles multi-part payloads. The buffer grows only as data actually arrives, and its size
+ * never depends on a length that the sender claims.
  */
 #include "common/ipc/reassembly.h"
 

@@ -32,9 +32,9 @@ struct ms_ring_region {
     uint64_t generation;
 
     /* Fields written by different sides are on separate cache lines. */
-    /* written by the consumer; all bytes before it are free */
+    /* written by the consumer; all bytes before this position are free for reuse */
     alignas(MS_RING_CACHE_LINE) _Atomic uint64_t head;
-    /* written by the producer; all bytes before it are published */
+    /* written by the producer; all bytes before this position are visible to the consumer */
     alignas(MS_RING_CACHE_LINE) _Atomic uint64_t tail;
     /* Wakeup flags. Each is set by the waiting side and can be cleared by either side. */
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t consumer_sleeps;

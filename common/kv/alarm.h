@@ -1,6 +1,7 @@
 /*
- * Alarms, as in etcd. A client raises an alarm for a member, and it stays active until a client
- * deactivates it. Alarms are part of the replicated state, so all members reject the same commands.
+ * Alarms, as in etcd. A client raises an alarm for a member, and the alarm stays active until a
+ * client deactivates it. Alarms are part of the replicated state, so all members reject the same
+ * commands.
  *
  * In records and results, an alarm is encoded as the member id and the kind, 8 bytes each,
  * little-endian.
@@ -28,7 +29,7 @@ enum ms_alarm_action {
 #define MS_ALARM_ACTION_MAX MS_ALARM_DEACTIVATE
 
 struct ms_alarm {
-    uint64_t member; /* not checked against the membership, as in etcd */
+    uint64_t member; /* as in etcd, this id is not required to belong to a cluster member */
     uint64_t kind;
 };
 

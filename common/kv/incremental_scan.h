@@ -16,12 +16,18 @@
 #define MS_KEY_COST_BYTES 64
 
 struct ms_incremental_scan {
-    struct ms_kv_reader inner; /* the wrapped reader for the current step */
-    struct ms_store_meta meta; /* store metadata at the start of the current step */
+    struct ms_kv_reader inner; /* the underlying reader that the current step of the scan uses */
+    struct ms_store_meta meta; /* store metadata at the start of the scan's current step */
     size_t allowed_bytes;
-    size_t cost_bytes; /* cost of the current step; may exceed the budget by one key */
-    uint64_t revision; /* revision that all steps read at; 0 before the first step */
-    /* length of `last`, the key at which a walk paused; 0 if no walk is paused */
+    /*
+     * bytes scanned in the current step; may exceed the step's byte budget by the cost of one key
+     */
+    size_t cost_bytes;
+    uint64_t revision; /* revision at which all steps of the scan read; 0 before the first step */
+    /*
+     * length of the key in `last`, at which walk() ran out of budget and paused; 0 if walk() is not
+     * paused
+     */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
 };

@@ -4,7 +4,7 @@
  *
  * The callbacks have the same semantics as the corresponding functions in common/kv/memdb.h. Data
  * returned by get() is valid until the next call. Data passed to a visitor is valid only during
- * that call, and a visitor must not call the reader.
+ * that call, and a visitor must not use the ms_kv_reader.
  */
 #ifndef METASTORE_COMMON_KV_KV_READER_H
 #define METASTORE_COMMON_KV_KV_READER_H

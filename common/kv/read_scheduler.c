@@ -3,14 +3,18 @@
 #define STEP_BYTES ((size_t)512 << 10)
 
 /*
- * Budgets for the first, inline attempt at a read. The attempt is wasted work if the read turns out
- * to be long, so the budget shrinks once BUSY_QUEUE_LENGTH long reads are queued.
+ * Limits on the bytes scanned when a read is first attempted in a single step. The attempt is
+ * wasted if the read turns out to need several steps, so the smaller limit applies once
+ * BUSY_QUEUE_LENGTH such reads are queued.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
 #define BUSY_QUEUE_LENGTH 16
 
-/* If all reads except the oldest together hold this much memory, only the oldest read runs. */
+/*
+ * Limit on the total memory of all queued reads except the oldest. Once the limit is reached, only
+ * the oldest read runs.
+ */
 #define HELD_BYTES_MAX ((size_t)64 << 20)
 
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,

@@ -2,10 +2,10 @@
  * Read scheduler: runs large read-only operations in bounded steps, so that the process can do
  * other work in between.
  *
- * Each operation is first tried inline with a small budget. If it exceeds that budget, it is queued
- * as a long read. Every second step goes to the oldest read, so that some reads finish in time
- * under any load. The other steps are assigned round-robin, so that a shorter read does not wait
- * for a longer one to finish.
+ * Each operation is first tried immediately, with a small limit on the bytes scanned. An operation
+ * that exceeds the limit is queued as a "long read". The scheduler gives every second step to the
+ * oldest long read, so that some reads finish in time under any load. The other steps are assigned
+ * round-robin, so that a shorter read does not wait for a longer one to finish.
  */
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
@@ -17,7 +17,10 @@
 /* Maximum number of queued long reads. */
 #define MS_LONG_READS_MAX 2048
 
-/* A queued long read. The caller allocates it and must not move it while it is queued. */
+/*
+ * A long read, which is a read that is too large to run in one step and is queued in the scheduler.
+ * The caller allocates the struct and must not move it while it is queued.
+ */
 struct ms_long_read {
     /* valid once the read is done; the caller may take over the buffer */
     struct ms_result_writer result;
@@ -34,16 +37,16 @@ struct ms_long_read {
 struct ms_read_scheduler {
     size_t count;
     size_t held_bytes;
-    bool is_for_oldest; /* whether the current step goes to the oldest read */
+    bool is_for_oldest; /* true if it is the oldest read's turn to run a step */
     struct ms_queue by_age;
     struct ms_queue round_robin;
     struct ms_count_cache counts;
 };
 
 /*
- * Tries to run op inline, as ms_op_read() does, after emptying writer. Adds the scan cost to
- * *cost_bytes. Returns MS_EAGAIN if op exceeds the inline budget and should be queued, or MS_EBUSY
- * if it exceeds the budget and the queue is full.
+ * Empties `writer` and tries to run `op` in a single step, as ms_op_read() does. Adds the number of
+ * bytes scanned to *cost_bytes. If `op` is too large for one step, returns MS_EAGAIN, and the
+ * caller should queue the operation. Returns MS_EBUSY instead if the queue is full.
  */
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,
@@ -63,8 +66,8 @@ void ms_read_scheduler_remove(struct ms_read_scheduler *scheduler, struct ms_lon
 struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler);
 
 /*
- * Runs one step of a read. All steps read at the revision of the first step. If that revision has
- * been compacted, the read restarts from the beginning.
+ * Runs one step of a long (multi-step) read. All steps read at the revision of the first step. If
+ * that revision has been compacted, the read restarts from the beginning.
  *
  * Returns MS_EAGAIN if more steps are needed. Otherwise returns MS_OK, MS_ENOMEM or an error from
  * the reader, and the caller must remove the read.

@@ -1,6 +1,7 @@
 /*
- * Classifying a transaction requires allocating and decoding its tree, so callers should do it only
- * when disk space is low.
+ * Determines whether a command may grow the store. For a transaction, this requires allocating
+ * memory and decoding all of its operations, so callers should run the check only when disk space
+ * is low.
  */
 #include "common/kv/space_policy.h"
 

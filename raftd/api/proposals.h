@@ -1,5 +1,5 @@
 /*
- * Batches the commands from the apids and proposes them to the core.
+ * Batches the commands from the apids and proposes them to the Raft core.
  *
  * Each time raftd wakes up, it copies the waiting commands out of the shared rings once and
  * proposes them as a single batch. A batch stays pending if there is no leader or there is too much
@@ -18,7 +18,10 @@
 #include "raftd/api/client.h"
 #include "raftd/core/raft.h"
 
-/* A batch is full when it reaches either limit. The last command may exceed the byte limit. */
+/*
+ * A batch of proposals is full when it reaches either the count limit or the byte limit. The last
+ * command may take the batch over the byte limit.
+ */
 #define PROPOSALS_BATCH_MAX   1024u
 #define PROPOSALS_BATCH_BYTES (1024u * 1024u)
 
@@ -31,11 +34,12 @@ struct proposal {
 struct proposals {
     const struct raft_alloc *alloc;
     struct proposal infos[PROPOSALS_BATCH_MAX];
-    /* Each entry holds one reference to its owner buffer. */
+    /* Each entry holds one reference to the buffer that contains its data. */
     struct raft_entry entries[PROPOSALS_BATCH_MAX];
     size_t count;
     size_t batch_bytes;
-    struct raft_buffer *arena; /* Buffer that commands are copied into. Several entries share it. */
+    /* Buffer into which commands are copied. Several entries share one buffer. */
+    struct raft_buffer *arena;
     uint8_t *arena_bytes;
     size_t arena_used;
     size_t arena_capacity;
@@ -44,13 +48,13 @@ struct proposals {
 /* Initializes an empty batch. alloc is borrowed. */
 void proposals_init(struct proposals *proposals, const struct raft_alloc *alloc);
 
-/* Discards the batch without responding and releases its memory. */
+/* Discards the batch of proposals without responding to the apids, and releases its memory. */
 void proposals_fini(struct proposals *proposals);
 
-/* Returns true if no more commands can be added to the batch. */
+/* Returns true if no more commands can be added to the batch of proposals. */
 bool proposals_is_full(const struct proposals *proposals);
 
-/* Returns true if the batch contains no commands. */
+/* Returns true if the batch of proposals contains no commands. */
 bool proposals_is_empty(const struct proposals *proposals);
 
 /*
@@ -65,8 +69,8 @@ void proposals_add(struct proposals *proposals, struct api_client_ref from,
                    const struct ms_propose *propose, size_t len_bytes);
 
 /*
- * Proposes the whole batch to the core and empties it. Returns MS_EAGAIN if the core cannot accept
- * proposals now, or MS_ENOMEM. The batch is kept in both cases.
+ * Proposes all batched commands to the Raft core and empties the batch. Returns MS_EAGAIN if the
+ * core cannot accept proposals now, or MS_ENOMEM. After either error, the batch is unchanged.
  */
 int proposals_submit(struct proposals *proposals, struct raft *raft);
 
@@ -77,7 +81,7 @@ int proposals_submit(struct proposals *proposals, struct raft *raft);
 size_t proposals_reject(struct proposals *proposals, struct ms_instant now, bool all,
                         enum ms_reject_reason reason, struct api_clients *clients);
 
-/* Rejects a single proposal that was never added to the batch. */
+/* Rejects a single proposal that was never added to the batch of pending proposals. */
 void proposals_reject_one(struct api_client_ref from, struct ms_op_id id,
                           enum ms_reject_reason reason, struct api_clients *clients);
 

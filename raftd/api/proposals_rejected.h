@@ -35,8 +35,9 @@ struct proposals_rejected {
 };
 
 /*
- * Collects as many operation ids as fit, starting at entry *pos, and advances *pos past them.
- * Entries without a client operation are skipped. Returns false if no id was found.
+ * Fills *rejected with the operation ids of the entries starting at position *pos, until it is
+ * full. Advances *pos past those entries. Entries without a client operation are skipped. Returns
+ * false if no id was found.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                              size_t *pos);

@@ -42,17 +42,17 @@ struct read_queue {
     uint64_t last_seq;
     struct ms_instant sent_at;
     /*
-     * The cluster's commit index, as returned by raftd's own ReadIndex request. READ_QUEUE_UNKNOWN
-     * until the result arrives.
+     * The cluster's commit index, as returned by the ReadIndex request that raftd makes for itself
+     * (read_queue_add_local()). READ_QUEUE_UNKNOWN until the result arrives.
      */
     raft_index local_index;
     bool local_pending;
-    /* Delivers responses to administrators' requests. */
+    /* Callback that delivers the response to a read index request from an admin command. */
     void (*on_admin_response)(void *ctx, const struct ms_read_ready *response);
     void *ctx;
 };
 
-/* Initializes an empty queue. requester_id is the random id of this raftd incarnation. */
+/* Initializes an empty queue. requester_id is the random id of this run of raftd. */
 void read_queue_init(struct read_queue *queue, uint64_t requester_id);
 
 /* Returns true if no more requests can be added. */
@@ -67,8 +67,9 @@ void read_queue_add(struct read_queue *queue, struct api_client_ref from,
 void read_queue_add_admin(struct read_queue *queue, const struct ms_read_index *request);
 
 /*
- * Adds a request whose result is stored in local_index, unless that index is known or already
- * requested. A rejected request is not retried automatically.
+ * Requests a read index for raftd's own use. The result is stored in queue->local_index. Does
+ * nothing if that index is already known or has already been requested. A rejected request is not
+ * retried automatically.
  */
 void read_queue_add_local(struct read_queue *queue);
 /* Resets local_index to READ_QUEUE_UNKNOWN. */
@@ -89,8 +90,8 @@ void read_queue_retry(struct read_queue *queue);
 void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
- * Completes all reads that a ReadIndex result covers. A nonzero `reason` means that this node
- * cannot catch up to the read index, so the reads are rejected with that reason.
+ * Completes all reads that a ReadIndex result covers. If `reason` is nonzero, this node cannot
+ * catch up to the read index, and the reads are rejected with that reason instead.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                          uint32_t reason, struct api_clients *clients);

@@ -90,8 +90,8 @@ static int make_learner(struct tracker *tracker, node_id id, raft_index last_ind
     }
     drop_from_incoming(tracker, id);
     /*
-     * A member cannot be both voter and learner, so an outgoing voter is demoted only when the
-     * joint configuration ends.
+     * A member cannot be both a voter and a learner. A voter in the outgoing configuration
+     * therefore becomes a learner only when the joint configuration ends.
      */
     if (core_ids_contain(&tracker->conf.voters_outgoing, id)) {
         return core_ids_add(&tracker->conf.learners_next, id);
@@ -221,7 +221,7 @@ int confchange_leave_joint(struct tracker *tracker, const char **reason)
 
         assert(progress != NULL);
         progress->is_learner = true;
-        /* The list cannot overflow, because every learner is already a member. */
+        /* The list of learners cannot overflow, because every learner is already a member. */
         (void)core_ids_add(&conf->learners, id);
     }
     conf->learners_next.count = 0;
@@ -297,8 +297,9 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 }
 
 /*
- * Rebuilds a joint configuration. Removes the outgoing voters from the incoming half, then adds the
- * incoming voters, the learners and the future learners (learners_next).
+ * Enters a joint configuration while restoring a stored configuration. The incoming voter set
+ * starts as a copy of the outgoing voters, so those are removed first. The incoming voters, the
+ * learners and the future learners (learners_next) are then added.
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

@@ -2,9 +2,9 @@
  * Configuration changes: validates and applies simple and joint membership changes (Raft thesis 4.1
  * and 4.3).
  *
- * These functions modify a copy of the tracker. After any status other than MS_OK the copy is
- * undefined and the caller must discard it. Existing peers keep their inflight windows. New peers
- * have no window allocated yet.
+ * These functions modify a copy of the progress tracker. After any status other than MS_OK the copy
+ * is undefined and the caller must discard it. Existing peers keep their inflight windows. New
+ * peers have no window allocated yet.
  */
 #ifndef METASTORE_RAFTD_CORE_CONFCHANGE_H
 #define METASTORE_RAFTD_CORE_CONFCHANGE_H
@@ -35,8 +35,9 @@ int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool 
  */
 int confchange_leave_joint(struct tracker *tracker, const char **reason);
 /*
- * Applies a change by calling confchange_simple(), confchange_enter_joint() or
- * confchange_leave_joint(), depending on its transition and its number of changes.
+ * Applies a configuration change. The change's transition type and its number of single changes
+ * determine whether this function calls confchange_simple(), confchange_enter_joint() or
+ * confchange_leave_joint().
  */
 int confchange_apply(struct tracker *tracker, raft_index last_index,
                      const struct raft_conf_change *change, const char **reason);

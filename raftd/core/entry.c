@@ -80,7 +80,10 @@ size_t raft_entries_fit(const struct raft_entry *entries, size_t count, uint64_t
 
 /* ---- writing ---- */
 
-/* An output buffer. len keeps counting past capacity, so one pass yields the required size. */
+/*
+ * An output buffer. `len` keeps growing even when the buffer is full, so a single encoding pass
+ * yields the required size.
+ */
 struct writer {
     uint8_t *dst;
     size_t capacity;

@@ -72,7 +72,11 @@ static int handle_append(struct raft *raft, const struct raft_message *message)
 static int handle_heartbeat(struct raft *raft, const struct raft_message *message)
 {
     if (message->commit > raftlog_last_index(&raft->log)) {
-        return MS_ECORRUPT; /* This node acknowledged entries that it no longer has. */
+        /*
+         * The leader's commit index is beyond the local log, so this node has lost entries that it
+         * acknowledged.
+         */
+        return MS_ECORRUPT;
     }
     raftlog_commit_to(&raft->log, message->commit);
     core_outbox_push(raft, RAFT_MSG_HEARTBEAT_RESP, message->from)->read_round =
@@ -186,7 +190,10 @@ static int forward_request(struct raft *raft, const struct raft_message *message
 static void forget_leader(struct raft *raft)
 {
     if (raft->options.read_mode == RAFT_READ_LEASE) {
-        /* Lease-based reads rely on this node not voting for another candidate. */
+        /*
+         * Do not forget the leader. Lease-based reads are safe only if this node does not vote for
+         * another candidate during the lease.
+         */
         core_log(raft, ERROR, "ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
         return;
     }
@@ -232,8 +239,8 @@ int core_follower_step(struct raft *raft, const struct raft_message *message)
     }
     if (message->type == RAFT_MSG_TRANSFER_LEADER) {
         /*
-         * A dropped transfer request is not reported. The requester notices that the leader has not
-         * changed.
+         * Ignore a failure to forward the leadership transfer request. The requester will notice
+         * that the leader has not changed.
          */
         (void)forward_request(raft, message, "leader transfer");
     } else if (message->type == RAFT_MSG_READ_INDEX_RESP) {

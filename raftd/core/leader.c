@@ -7,7 +7,7 @@
 
 /* ---- proposals ---- */
 
-/* Formats a configuration change for the log, as "transition:... changes:{...}". */
+/* Formats a configuration change for a diagnostic message, as "transition:... changes:{...}". */
 static void describe_change(struct text *text, const struct raft_conf_change *change)
 {
     static const char *const transitions[] = {
@@ -78,7 +78,7 @@ static void log_rejected_change(struct raft *raft, const struct raft_conf_change
 
 /*
  * Validates a proposed configuration change. A rejected change is replaced with an empty entry, so
- * that the indexes in the batch stay consecutive.
+ * that the entries proposed with it keep consecutive indexes.
  */
 static void validate_change(struct raft *raft, struct raft_entry *entry, raft_index index)
 {
@@ -141,9 +141,10 @@ static void append_rejected(struct raft *raft, struct progress *progress,
              raft->id, message->reject_hint, message->log_term, message->from, message->index);
     if (message->log_term > 0) {
         /*
-         * The peer's entry at the hinted index has term log_term, and its earlier entries have no
-         * higher term. Leader entries with a higher term therefore cannot match, and the next probe
-         * skips them all. As a result, at most one probe per term is needed (Raft 5.3).
+         * The peer's entry at the index in its rejection hint has the term log_term, and the peer's
+         * earlier entries have no higher term. The leader's entries with a higher term therefore
+         * cannot match, and the next probe skips them all. As a result, at most one probe per term
+         * is needed (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -192,8 +193,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore an acknowledgment that does not advance the match index, unless the peer is being
-     * probed and confirms its current match index.
+     * Ignore an acknowledgment that does not advance the match index. The exception is a peer in
+     * the probe state that confirms its current match index.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -223,7 +224,8 @@ static int append_response(struct raft *raft, struct progress *progress,
 {
     if (message->session != progress->session && progress->id != raft->id &&
         !raft->options.etcd_rules_only) {
-        return MS_OK; /* The response was sent before this member was removed and added again. */
+        /* Ignore a stale response that the member sent before it was removed and added again. */
+        return MS_OK;
     }
     if (!message->reject && message->index > raftlog_last_index(&raft->log)) {
         /* The peer acknowledges entries in this term that the leader never had. */
@@ -246,8 +248,8 @@ static int heartbeat_response(struct raft *raft, struct progress *progress,
     progress->recent_active = true;
     progress->flow_paused = false;
     /*
-     * Send a MsgApp to a probed peer even if it is up to date. Only a MsgAppResp returns the peer
-     * to the replicate state.
+     * Send a MsgApp to a peer in the probe state even if the peer is up to date. Only a MsgAppResp
+     * returns the peer to the replicate state.
      */
     if (progress->match < raftlog_last_index(&raft->log) ||
         progress->state == RAFT_PROGRESS_PROBE) {
@@ -271,7 +273,7 @@ static void snapshot_status(struct raft *raft, struct progress *progress, bool f
              failed ? "%lx snapshot failed, resumed sending replication messages to %lx [%s]"
                     : "%lx snapshot succeeded, resumed sending replication messages to %lx [%s]",
              raft->id, progress->id, core_replicate_describe(raft, progress, buffer));
-    /* Pause until the peer sends a MsgAppResp or a heartbeat response. */
+    /* Pause replication to the peer until it sends a MsgAppResp or a heartbeat response. */
     progress->flow_paused = true;
 }
 
@@ -305,8 +307,8 @@ static void transfer_leader(struct raft *raft, struct progress *progress)
     core_log(raft, INFO, "%lx [term %lu] starts to transfer leadership to %lx", raft->id,
              raft->term, target);
     /*
-     * If the transfer does not finish within one election timeout, it is aborted and proposals
-     * resume (Raft thesis 3.10).
+     * If the leadership transfer does not finish within one election timeout, it is aborted and
+     * proposals resume (Raft thesis 3.10).
      */
     raft->election_elapsed = 0;
     raft->lead_transferee = target;

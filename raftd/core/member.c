@@ -6,14 +6,20 @@
 #include "raftd/core/confchange.h"
 #include "raftd/core/core.h"
 
-/* Frees the inflight windows that the configuration `next` no longer uses. */
+/*
+ * Frees the inflight windows (records of unacknowledged MsgApps) that the new configuration,
+ * `next`, no longer uses.
+ */
 static void free_unused_windows(struct raft *raft, const struct tracker *next)
 {
     for (size_t i = 0; i < raft->tracker.count; i++) {
         struct progress *old = &raft->tracker.peers[i];
         const struct progress *kept = tracker_get(next, old->id);
 
-        /* A member that was removed and added again has a new window, so free the old window. */
+        /*
+         * A member that was removed and added again has a new inflight window, so free its old
+         * window.
+         */
         if (kept == NULL || kept->inflights.ring != old->inflights.ring) {
             inflights_fini(&raft->options.alloc, &old->inflights);
         }
@@ -52,7 +58,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /* The quorum of the new configuration has committed additional entries. */
+        /* Under the quorum of the new configuration, additional entries are now committed. */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {
@@ -83,8 +89,8 @@ static int reserve_windows(struct raft *raft, struct tracker *next)
         return MS_OK;
     }
     /*
-     * Allocation failed. Free only the new windows, because the current configuration still uses
-     * the others.
+     * Allocation failed. Free only the newly allocated inflight windows, because the current
+     * configuration still uses the others.
      */
     for (size_t i = 0; i < next->count; i++) {
         struct progress *progress = &next->peers[i];
@@ -113,7 +119,10 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
         raft->conf_reason = reason;
         return rc;
     }
-    /* core_reserve() sized the message queue for the current members, and `next` may have more. */
+    /*
+     * core_reserve() sized the message queue for the current members, but the new configuration may
+     * have more members.
+     */
     rc = core_list_reserve(&raft->options.alloc, &raft->messages,
                            3 * next.count + raft->reads.count);
     if (rc == MS_OK) {

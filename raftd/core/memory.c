@@ -220,9 +220,10 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * The allocation that holds message_list.items. Only the pointer to the items is passed between the
- * queue, struct raft_ready and a message's responses. The capacity is therefore stored just before
- * the items, so that any owner can grow or free the array.
+ * The allocation that holds the array message_list.items. When the array changes owner, only the
+ * pointer to the items is passed on. The owner may be the message queue, a struct raft_ready, or a
+ * message's list of responses. The capacity is therefore stored just before the items, so that any
+ * owner can grow or free the array.
  */
 struct message_array {
     size_t capacity;

@@ -26,11 +26,13 @@ struct raft_block {
 /* Allocates an empty block with one reference. Returns NULL if allocation fails. */
 struct raft_block *core_block_create(const struct raft_alloc *alloc, size_t capacity);
 
-/* Drops a reference, and frees the block with the last reference. Accepts NULL. */
+/*
+ * Drops a reference to the block, and frees the block if that was the last reference. Accepts NULL.
+ */
 void core_block_release(struct raft_block *block);
 /*
- * Appends copies of the entries and takes a reference to each entry's owner. The block must have
- * enough capacity.
+ * Appends copies of the entries to the block, and takes a reference to the buffer that holds each
+ * entry's data (the entry's `owner`). The block must have enough capacity.
  */
 void core_block_append(struct raft_block *block, const struct raft_entry *entries, size_t count);
 /*
@@ -57,7 +59,7 @@ struct raft_message *core_list_push(struct message_list *list);
 /* Releases all messages and frees the array. */
 void core_list_clear(const struct raft_alloc *alloc, struct message_list *list);
 
-/* Returns the total data length of the entries, in bytes. */
+/* Returns the total length of the entries' data, in bytes. */
 uint64_t core_entries_payload_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

@@ -2,8 +2,8 @@
  * Queues outgoing messages.
  *
  * A node must still honor its votes and append acknowledgments after a crash (Raft thesis 3.8), so
- * these responses are held until the pending writes are durable. All other messages can be sent
- * immediately.
+ * vote responses and append acknowledgments are held until the pending writes are durable. All
+ * other messages can be sent immediately.
  */
 #include <assert.h>
 

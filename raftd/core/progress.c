@@ -101,7 +101,9 @@ static void enter(struct progress *progress, enum raft_progress_state state)
 
 void progress_become_probe(struct progress *progress)
 {
-    /* After a snapshot was delivered, the member needs the entries that follow the snapshot. */
+    /*
+     * After a snapshot has been delivered, the member needs the entries that follow the snapshot.
+     */
     raft_index known = progress->state == RAFT_PROGRESS_SNAPSHOT ? progress->pending_snapshot : 0;
 
     enter(progress, RAFT_PROGRESS_PROBE);
@@ -149,7 +151,10 @@ void progress_sent(struct progress *progress, size_t count, uint64_t bytes)
         progress->next += count;
         inflights_add(&progress->inflights, progress->next - 1, bytes);
     }
-    /* If the window is full, pause until the peer responds to this or an earlier message. */
+    /*
+     * If the inflight window is full, pause replication until the peer responds to this MsgApp or
+     * an earlier message.
+     */
     progress->flow_paused = inflights_full(&progress->inflights);
 }
 
@@ -173,7 +178,10 @@ bool progress_decrease(struct progress *progress, raft_index rejected, raft_inde
 {
     if (progress->state == RAFT_PROGRESS_REPLICATE) {
         if (rejected <= progress->match) {
-            return false; /* Stale rejection: the member has since acknowledged that index. */
+            /*
+             * The rejection is stale, because the member has since acknowledged the rejected index.
+             */
+            return false;
         }
         progress->next = progress->match + 1;
     } else {

@@ -27,7 +27,10 @@ struct inflights {
     size_t count;
     uint64_t bytes;
     size_t max_count;
-    /* Payload limit, or 0 for none. The message that crosses the limit is still sent. */
+    /*
+     * Limit on the total payload bytes in flight, or 0 for no limit. The message that crosses the
+     * limit is still sent.
+     */
     uint64_t max_bytes;
 };
 
@@ -61,7 +64,11 @@ struct progress {
     bool is_learner;
     bool fetch_wait; /* True while waiting for storage to load the member's next entries. */
     enum quorum_vote vote;
-    uint64_t read_acked; /* Highest read round that the member has confirmed in this term. */
+    /*
+     * Highest read round (a numbered round of heartbeats for ReadIndex requests) that the member
+     * has confirmed in this term.
+     */
+    uint64_t read_acked;
     /*
      * Session number, which distinguishes members that used the same id within one term. A member
      * that was removed and added again may have lost its log, so its earlier responses must be
@@ -89,8 +96,8 @@ void progress_become_snapshot(struct progress *progress, raft_index index);
 void progress_reset(struct progress *progress, raft_index match, raft_index next);
 
 /*
- * Records that a MsgApp was sent with `count` entries, starting at progress->next, and `bytes` of
- * payload. Must not be called in the snapshot state.
+ * Records that a MsgApp was sent. The message holds `count` entries, starting at index
+ * progress->next, with a total payload size of `bytes`. Must not be called in the snapshot state.
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /* Returns true if sending `commit` could advance the member's commit index beyond sent_commit. */

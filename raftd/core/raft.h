@@ -16,7 +16,7 @@
  *     while (raft_has_ready(raft)) {
  *         raft_ready(raft, &ready);
  *         for each ready.messages[i]:
- *             RAFT_MSG_STORAGE_APPEND   write it; once durable raft_step() or send its responses
+ *             RAFT_MSG_STORAGE_APPEND   write it durably, then step or send its responses
  *             RAFT_MSG_STORAGE_APPLY    apply its entries; then raft_step() its response
  *             any other                 send it to messages[i].to
  *         raft_ready_release(raft, &ready);
@@ -68,9 +68,9 @@ struct raft_alloc {
 
 /*
  * Reference count for an immutable byte buffer. Entries point into such buffers, so all entries of
- * one received frame or one proposal batch share its memory without copying. The caller may embed
- * this struct in a struct of its own. The destroy callback is called when the last reference is
- * released.
+ * one received frame or one proposal batch share a single buffer without copying. The caller may
+ * embed this struct in a struct of its own. The destroy callback is called when the last reference
+ * is released.
  */
 struct raft_buffer {
     size_t refs;
@@ -91,10 +91,11 @@ void raft_buffer_release(struct raft_buffer *buffer);
 
 enum raft_entry_type {
     RAFT_ENTRY_NORMAL = 0,
-    RAFT_ENTRY_CONF_CHANGE = 1, /* Data is a single change; see raft_conf_change_decode(). */
+    /* The entry's data is a single configuration change; see raft_conf_change_decode(). */
+    RAFT_ENTRY_CONF_CHANGE = 1,
     /*
-     * Data is a list of changes and a transition. An entry with empty data ends the joint
-     * configuration.
+     * The entry's data is a list of changes and a transition mode. An entry with empty data ends
+     * the joint configuration.
      */
     RAFT_ENTRY_CONF_CHANGE_V2 = 2,
 };
@@ -104,7 +105,8 @@ struct raft_entry {
     raft_index index;
     const void *data; /* NULL means no data, which is encoded differently from empty data. */
     size_t len_bytes; /* Length of data. */
-    struct raft_buffer *owner; /* Keeps data alive. NULL if data outlives the struct raft. */
+    /* The buffer that keeps `data` alive, or NULL if `data` outlives the struct raft. */
+    struct raft_buffer *owner;
     enum raft_entry_type type;
     /*
      * True if this empty entry replaced a rejected configuration change. The flag affects only the
@@ -126,8 +128,9 @@ struct raft_slice {
 };
 
 /*
- * Creates an owning slice by copying `count` entry descriptors and taking a reference to each
- * entry's owner. Returns MS_ENOMEM, leaving *out unchanged, if allocation fails.
+ * Creates a slice that owns its entries. Copies `count` entry structs, and takes a reference to the
+ * buffer that holds each entry's data. If allocation fails, returns MS_ENOMEM and leaves *out
+ * unchanged.
  */
 int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *entries,
                       size_t count, struct raft_slice *out);
@@ -235,7 +238,7 @@ const char *raft_message_name(enum raft_message_type type);
 
 /* Identifies a read request. A requester must never reuse an id, even after a restart. */
 struct raft_read_id {
-    uint64_t client_id; /* Random value chosen by each incarnation of the requester. */
+    uint64_t client_id; /* Random value that the requesting process chooses each time it starts. */
     uint64_t seq;
 };
 
@@ -282,7 +285,11 @@ struct raft_message {
         uint64_t lease_guarantee_ms;
     };
     union {
-        uint64_t read_round; /* In heartbeats, the read round to confirm, or 0 for none. */
+        /*
+         * In heartbeats, the number of the round that confirms leadership for pending ReadIndex
+         * requests, or 0 for none.
+         */
+        uint64_t read_round;
         /*
          * In MsgApp and MsgSnap, the recipient's session number (see struct progress). The response
          * echoes this number.
@@ -300,7 +307,10 @@ struct raft_message {
 void raft_message_release(const struct raft_alloc *alloc, struct raft_message *message);
 
 enum raft_transition {
-    /* Uses a simple change if possible, and otherwise behaves like RAFT_TRANSITION_IMPLICIT. */
+    /*
+     * Changes the configuration directly, without joint consensus, if possible. Otherwise behaves
+     * like RAFT_TRANSITION_IMPLICIT.
+     */
     RAFT_TRANSITION_AUTO = 0,
     RAFT_TRANSITION_IMPLICIT = 1, /* Enters a joint configuration and leaves it automatically. */
     /* Stays in the joint configuration until an empty change is proposed. */
@@ -310,7 +320,7 @@ enum raft_transition {
 enum raft_change_type {
     RAFT_ADD_VOTER = 0,
     RAFT_REMOVE_MEMBER = 1,
-    RAFT_UPDATE_MEMBER = 2, /* Has no effect inside the core. */
+    RAFT_UPDATE_MEMBER = 2, /* This change type has no effect inside the Raft core. */
     RAFT_ADD_LEARNER = 3,
 };
 
@@ -320,7 +330,7 @@ struct raft_change {
 };
 
 struct raft_conf_change {
-    /* True for an EntryConfChange, which has exactly one change and the auto transition. */
+    /* True for an EntryConfChange, which has exactly one change and uses RAFT_TRANSITION_AUTO. */
     bool v1;
     enum raft_transition transition;
     size_t count;
@@ -363,8 +373,8 @@ struct raft_storage {
      * least one entry. Returns MS_ECOMPACTED if `first` has been compacted.
      *
      * Returns MS_EAGAIN if the entries are not in memory. The caller must then load them and call
-     * raft_entries_available(). After MS_ENOMEM the core retries later. Any other error is treated
-     * as MS_EAGAIN.
+     * raft_entries_available(). If the callback returns MS_ENOMEM, the core retries later. Any
+     * other error is treated as MS_EAGAIN.
      */
     int (*entries)(void *ctx, raft_index first, raft_index end, uint64_t max_bytes,
                    struct raft_slice *out);
@@ -417,7 +427,10 @@ struct raft_options {
     uint32_t max_inflight_messages;
     /* Limit on unacknowledged payload per peer: 0 for no limit, or at least max_message_bytes. */
     uint64_t max_inflight_bytes;
-    /* Limit on payload that is not yet durable, enforced with MS_EFULL. 0 means no limit. */
+    /*
+     * Limit on the payload bytes that are not yet durable. An event that would exceed the limit
+     * fails with MS_EFULL. 0 means no limit.
+     */
     uint64_t max_unstable_bytes;
 
     /*
@@ -497,9 +510,9 @@ int raft_tick(struct raft *raft);
 int raft_campaign(struct raft *raft);
 /*
  * Allows or forbids campaigning, which is initially allowed. A node that replaces a lost member and
- * reuses its id must not campaign while the configuration still refers to the lost member. The new
- * node replays old configurations from the log, and the lost member may have been the only voter in
- * one of those configurations.
+ * reuses that member's id must not campaign while the configuration still refers to the lost
+ * member. The reason is that the new node replays old configurations from the log, and the lost
+ * member may have been the only voter in one of those configurations.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -528,8 +541,8 @@ int raft_propose(struct raft *raft, const struct raft_entry *entries, size_t cou
  */
 int raft_propose_conf_change(struct raft *raft, const struct raft_conf_change *change);
 /*
- * Applies a committed configuration change. Call it for each such entry, in log order, when the
- * entry is applied. If conf is not NULL, it receives the new configuration.
+ * Applies a committed configuration change. Call this function for each configuration change entry,
+ * in log order, when the entry is applied. If conf is not NULL, it receives the new configuration.
  *
  * Returns MS_EINVAL if the change is invalid for the current configuration or exceeds
  * RAFT_MEMBERS_MAX. Every node then skips the change in the same way. After MS_ENOMEM or MS_EFULL
@@ -563,8 +576,9 @@ int raft_repeat_transfer(struct raft *raft);
 /* Makes a follower forget its leader, so that it can vote before the leader lease expires. */
 int raft_forget_leader(struct raft *raft);
 /*
- * Makes a leader become a follower in the same term, with no known leader. Does nothing on other
- * nodes. Use it when the leader cannot do its job, for example because it cannot write its log.
+ * Makes a leader become a follower in the same term, with no known leader. Does nothing if this
+ * node is not the leader. Call this function when the leader cannot do its job, for example because
+ * it cannot write its log.
  */
 void raft_step_down(struct raft *raft);
 /* Reports that the last message to a peer could not be sent. */
@@ -599,17 +613,18 @@ struct raft_ready {
     bool has_soft_state;
     bool has_hard_state;
     /*
-     * True if the entries, term or vote changed. The change must be durable before the messages are
-     * sent.
+     * True if the entries, term or vote changed. The changed state must then be durable before the
+     * messages in this struct are sent.
      */
     bool must_sync;
     struct raft_soft_state soft_state;
     struct raft_hard_state hard_state;
     /* Entries to append, replacing any existing entries from their first index onward. */
     struct raft_slice entries;
-    struct raft_snapshot *snapshot; /* Snapshot to install first, or NULL. */
-    struct raft_slice committed;    /* Entries to apply to the state machine. */
-    struct raft_message *messages;  /* Messages to send, in order. */
+    /* Snapshot to install before the entries are appended, or NULL. */
+    struct raft_snapshot *snapshot;
+    struct raft_slice committed;   /* Entries to apply to the state machine. */
+    struct raft_message *messages; /* Messages to send, in order. */
     size_t message_count;
     struct raft_read_state *read_states;
     size_t read_state_count;
@@ -629,11 +644,15 @@ bool raft_has_ready(const struct raft *raft);
 int raft_ready(struct raft *raft, struct raft_ready *out);
 /* Moves a message out of a struct raft_ready, or out of another message's responses. Zeroes src. */
 void raft_message_take(struct raft_message *dst, struct raft_message *src);
-/* Releases everything in `ready` that the caller has not taken. */
+/*
+ * Releases the contents of `ready`, except for anything that the caller has moved out of the
+ * struct.
+ */
 void raft_ready_release(struct raft *raft, struct raft_ready *ready);
 /*
- * Reports that the work from the last raft_ready() is done. Call it only without async_storage.
- * After MS_ENOMEM or MS_EFULL, call it again to resume where it stopped.
+ * Reports that the work from the last raft_ready() is done. Call this function only if
+ * async_storage is false. After MS_ENOMEM or MS_EFULL, call the function again; it resumes where it
+ * stopped.
  */
 int raft_advance(struct raft *raft);
 
@@ -692,8 +711,8 @@ struct raft_status {
 void raft_status(const struct raft *raft, struct raft_status *out);
 
 /*
- * Overrides the randomized election timeout until it is next randomized. ticks must not be 0. Only
- * for tests.
+ * Sets the election timeout to `ticks`, which must not be 0. The value lasts until the core next
+ * picks a random timeout. Only for tests.
  */
 void raft_set_election_timeout(struct raft *raft, uint32_t ticks);
 

@@ -102,8 +102,8 @@ bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id)
 /* ---- reading ---- */
 
 /*
- * Extends *stable with as many of the unstable entries before `end` as fit into max_bytes. Leaves
- * *stable unchanged if allocation fails.
+ * Extends the slice *stable with the unstable entries that precede index `end`, as far as the
+ * max_bytes limit allows. Leaves *stable unchanged if allocation fails.
  */
 static void join_unstable(const struct raftlog *log, raft_index end, uint64_t max_bytes,
                           struct raft_slice *stable)
@@ -124,7 +124,10 @@ static void join_unstable(const struct raftlog *log, raft_index end, uint64_t ma
                              max_bytes == RAFT_NO_LIMIT ? RAFT_NO_LIMIT : max_bytes - used);
     block = core_block_create(&unstable->alloc, stable->count + count);
     if (block == NULL) {
-        /* A shorter slice is acceptable, because the remaining entries are requested later. */
+        /*
+         * Allocation failed, so return only the stable entries. The remaining entries are requested
+         * later.
+         */
         return;
     }
     core_block_append(block, stable->entries, stable->count);
@@ -284,8 +287,8 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
     /*
-     * Also pause if the byte limit shortened the slice, because the next entry would exceed the
-     * limit.
+     * Pause applying when the byte limit is reached. Also pause if that limit shortened the slice,
+     * because the next entry would exceed the limit.
      */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);

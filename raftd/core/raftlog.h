@@ -1,6 +1,6 @@
 /*
- * The Raft log: a combined view of stable storage and the unstable entries, with the committed,
- * applying and applied indexes.
+ * The Raft log: a combined view of stable storage and the unstable (not yet durable) entries. The
+ * log also tracks which entries are committed, being applied, and applied.
  */
 #ifndef METASTORE_RAFTD_CORE_RAFTLOG_H
 #define METASTORE_RAFTD_CORE_RAFTLOG_H
@@ -80,8 +80,8 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
 raft_index raftlog_find_conflict(const struct raftlog *log, const struct raft_entry *entries,
                                  size_t count);
 /*
- * Finds the last entry at or before `index` whose term is unknown or is at most `term`. An unknown
- * term is returned as 0.
+ * Finds the last entry at or before `index` whose term is at most `term`. The search also stops at
+ * an entry whose term is unknown, and reports that entry's term as 0.
  */
 struct entry_id raftlog_find_by_term(const struct raftlog *log, raft_index index, raft_term term);
 

@@ -3,8 +3,8 @@
  * thesis 10.2.1 for what may overlap).
  *
  * A response that depends on a write, such as a vote or an append acknowledgment, is attached to
- * that write. The caller sends the response, or steps it into this node, only when the write is
- * durable.
+ * that write. Only when the write is durable does the caller send the response to a peer or pass it
+ * to the local raft_step().
  */
 #include <assert.h>
 #include <string.h>
@@ -171,8 +171,8 @@ static void push_storage_apply(struct raft *raft, const struct raft_ready *ready
 }
 
 /*
- * For synchronous storage, distributes the responses that wait for the write. Responses to peers go
- * to raft->messages, and responses to this node go to raft->on_advance.
+ * For synchronous storage, distributes the responses that must wait until the log write is durable.
+ * Responses to peers go to raft->messages, and responses to this node go to raft->on_advance.
  */
 static void route_after_append(struct raft *raft, const struct raft_ready *ready)
 {
@@ -188,8 +188,8 @@ static void route_after_append(struct raft *raft, const struct raft_ready *ready
 }
 
 /*
- * Reserves capacity for every message that raft_ready() queues. *responses receives the array for a
- * MsgStorageApply.
+ * Reserves capacity for every message that raft_ready() queues. *responses receives the array that
+ * will hold the responses attached to a MsgStorageApply.
  */
 static int reserve_ready(struct raft *raft, struct message_list *responses)
 {

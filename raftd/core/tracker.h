@@ -17,7 +17,11 @@ struct tracker {
     struct raft_conf_state conf;
     size_t count;
     struct progress peers[RAFT_MEMBERS_MAX];
-    uint64_t last_session; /* Session number given to the most recently added member. */
+    /*
+     * Session number given to the most recently added member. The number distinguishes members that
+     * reuse an id (see struct progress).
+     */
+    uint64_t last_session;
     size_t max_inflight_messages;
     uint64_t max_inflight_bytes;
 };
@@ -53,7 +57,10 @@ bool tracker_is_voter(const struct tracker *tracker, node_id id);
 bool tracker_is_sole_voter(const struct tracker *tracker, node_id id);
 /* Returns the highest index replicated on a quorum, or UINT64_MAX if there are no voters. */
 raft_index tracker_committed(const struct tracker *tracker);
-/* Returns the highest read round that a quorum has confirmed. */
+/*
+ * Returns the highest read round (a numbered round of heartbeats for ReadIndex requests) that a
+ * quorum has confirmed.
+ */
 uint64_t tracker_reads_confirmed(const struct tracker *tracker);
 
 /* Returns true if a quorum of voters has been active since the last quorum check. */

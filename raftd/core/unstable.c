@@ -29,7 +29,10 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 
 /* ---- growing ---- */
 
-/* Rewinds an empty block to its beginning, if no slice references it. */
+/*
+ * If the unstable log's entry array (its block) is empty and no slice references it, restarts
+ * filling the array from the beginning.
+ */
 static void reuse_empty_block(struct unstable *unstable)
 {
     if (unstable->count == 0 && unstable->block != NULL && unstable->block->refs == 1) {
@@ -86,7 +89,7 @@ struct raft_entry *unstable_stage(struct unstable *unstable, const struct raft_e
 
     assert(block != NULL && count <= block->capacity - block->used);
     staged = &block->entries[block->used];
-    /* The source may be the staging area itself. */
+    /* Use memmove, because `entries` may already point into the destination. */
     memmove(staged, entries, count * sizeof(*entries));
     return staged;
 }
@@ -246,7 +249,8 @@ void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term t
     }
     if (found != term) {
         /*
-         * The entry was replaced during the write. The newer write will be acknowledged separately.
+         * The entry was replaced while it was being written. Storage will acknowledge the write of
+         * the replacement separately.
          */
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "entry at (index,term)=(%lu,%lu) mismatched with entry at (%lu,%lu) in "

@@ -22,7 +22,8 @@ struct unstable {
     struct raft_alloc alloc;
     const struct logger *logger;
     struct raft_block *block; /* NULL until first needed. */
-    struct raft_block *spare; /* Block reserved for the next append that replaces entries. */
+    /* Entry array reserved for the next append that replaces existing entries. */
+    struct raft_block *spare;
     size_t start;
     size_t count;
     uint64_t bytes; /* Total payload size of the entries. */
@@ -65,7 +66,7 @@ const struct raft_entry *unstable_entry(const struct unstable *unstable, raft_in
 bool unstable_term(const struct unstable *unstable, raft_index index, raft_term *term);
 /*
  * Stores the index of the last unstable entry, or the snapshot's index if there are no entries.
- * Returns false if there is no snapshot either.
+ * Returns false if the unstable log has neither entries nor a snapshot.
  */
 bool unstable_last_index(const struct unstable *unstable, raft_index *index);
 /* Returns a new reference to the entries in [first, end), which must all be in the unstable log. */
@@ -84,7 +85,10 @@ void unstable_accept(struct unstable *unstable);
  */
 void unstable_stable_to(struct unstable *unstable, raft_index index, raft_term term);
 
-/* Drops the snapshot, which is now durable, if its index is `index`. */
+/*
+ * Drops the unstable snapshot if its index equals `index`, because storage has made that snapshot
+ * durable.
+ */
 void unstable_snapshot_stable(struct unstable *unstable, raft_index index);
 
 #endif

@@ -65,7 +65,7 @@ static enum peers_rejection check_while_joining(struct admission *admission,
     return PEERS_ADMITTED;
 }
 
-/* Checks that the peer's data id matches the one known for this member. */
+/* Checks that the id of the peer's data directory matches the id known for this member. */
 static enum peers_rejection check_data_id(struct admission *admission,
                                           const struct ms_conf_member *member,
                                           const struct peers_hello *peer_hello, char *text,
@@ -113,7 +113,8 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 
 /*
  * Validates a peer that is not in this node's membership. A node sends a nonzero cluster id only
- * after it has applied its own addition, so the side with the newer membership is correct.
+ * after it has applied the change that added it to the cluster. If the two nodes disagree, the node
+ * with the newer membership is therefore correct.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

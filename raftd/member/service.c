@@ -17,8 +17,9 @@
 #include "raftd/member/rules.h"
 
 /*
- * The retry interval is the election timeout divided by this number. It applies to requests that
- * were rejected temporarily and to the check for unregistered members.
+ * The retry interval is the election timeout divided by this number. The interval applies to
+ * requests that were rejected temporarily, and to the check for member attributes that are missing
+ * from the membership.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
@@ -135,7 +136,10 @@ static void postpone(struct member_service *service, struct request *request,
     (void)snprintf(request->text, sizeof(request->text), "%s", text);
 }
 
-/* Handles the result of the request's latest attempt, from either a local or a remote leader. */
+/*
+ * Handles the leader's result for the latest attempt of a request. The leader may be this node or a
+ * remote node.
+ */
 static void handle_outcome(struct member_service *service, struct request *request,
                            const struct member_outcome *outcome, struct ms_instant now)
 {
@@ -226,7 +230,11 @@ void member_service_submit(struct member_service *service, const struct member_r
         pending.id.seq = ++service->supervisor_seq;
     }
     if (find_request(service, &pending.id) != NULL) {
-        return; /* The request was resent on a new link and is already pending. */
+        /*
+         * The requester resent this request on a new IPC link, and the original request is still
+         * pending.
+         */
+        return;
     }
     for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
         if (!service->requests[i].used) {
@@ -274,7 +282,8 @@ static void send_to_leader(struct member_service *service, struct request *reque
 }
 
 /*
- * Completes a transfer request after its term has ended, depending on which member became leader.
+ * Completes a leadership transfer request after the term in which it was sent has ended. The result
+ * depends on which member became leader.
  */
 static void check_new_leader(struct member_service *service, struct request *request)
 {
@@ -400,7 +409,10 @@ int member_service_handle_control(struct member_service *service, node_id from,
     request = find_request(service, &peer_response.id);
     if (request == NULL || request->sent_to != from || request->attempt != peer_response.attempt ||
         request->sent_term == 0 || request->done_index != 0) {
-        /* The request is already decided, or the response is for an earlier attempt. */
+        /*
+         * Ignore the response if the request already has a result or the response belongs to an
+         * earlier attempt.
+         */
         return MS_OK;
     }
     outcome.code = peer_response.code;
@@ -437,8 +449,9 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * The core can accept the next change now. Register the members' data ids immediately, because
-     * a replaced data directory cannot be detected until its data id is registered.
+     * The core can accept the next membership change now. Record the ids of the members' data
+     * directories in the membership immediately, because the replacement of a data directory cannot
+     * be detected until its id is recorded.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

@@ -231,7 +231,10 @@ static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raf
     };
     *count = ms_le_get_u32(bytes + OFFSET_ENTRY_COUNT);
     if (from_may_differ(out->type)) {
-        /* A peer must not use the ids that are reserved for local storage. */
+        /*
+         * A peer must not use the pseudo node ids that are reserved for the local log writer and
+         * state machine.
+         */
         return out->from == RAFT_NONE || out->from == RAFT_APPEND_THREAD ||
                        out->from == RAFT_APPLY_THREAD
                    ? MS_EPROTO

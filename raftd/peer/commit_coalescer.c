@@ -63,8 +63,8 @@ void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer,
 }
 
 /*
- * Returns true for a MsgApp without entries. An empty probe (Raft 5.3) also matches, and is safe to
- * delay.
+ * Returns true for a commit index update, meaning a MsgApp without entries. An empty MsgApp that
+ * probes a follower's log (Raft 5.3) also matches, and is safe to delay.
  */
 static bool is_commit_update(const struct raft_message *message)
 {
@@ -105,7 +105,9 @@ bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_messa
         raft_message_release(coalescer->alloc, &slot->message);
         coalescer->held--;
         if (is_commit_update(message) && slot->urgent_index == 0) {
-            /* The new update keeps the deadline of the update that it replaces. */
+            /*
+             * The new commit index update keeps the send deadline of the update that it replaces.
+             */
             raft_message_take(&slot->message, message);
             coalescer->held++;
             return true;

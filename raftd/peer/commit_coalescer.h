@@ -27,13 +27,13 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Updates are sent without delay until this commit index has been sent. 0 if there is no such
-     * index.
+     * Commit index updates to this follower are not delayed until a commit index of at least this
+     * value has been sent. 0 if there is no such index.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
     struct raft_message message;
-    struct ms_instant due; /* Time at which the held update must be sent. */
+    struct ms_instant due; /* Time at which the delayed commit index update must be sent. */
 };
 
 struct commit_coalescer {
@@ -50,10 +50,13 @@ struct commit_coalescer {
  */
 void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft_alloc *alloc,
                            uint64_t delay_ms);
-/* Drops all held updates. */
+/* Drops all delayed commit index updates. */
 void commit_coalescer_fini(struct commit_coalescer *coalescer);
 
-/* Disables the delay for a peer until it has been sent a commit index of at least `index`. */
+/*
+ * Stops delaying commit index updates to a peer until that peer has been sent a commit index of at
+ * least `index`.
+ */
 void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer, raft_index index);
 
 /*
@@ -69,13 +72,16 @@ bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_messa
                            struct ms_instant now, struct raft_message *before);
 
 /*
- * Moves the next update that is due into *out, which the caller then owns. If `all` is true, every
- * held update counts as due. Returns false if no update is due.
+ * Moves the next commit index update that is due into *out, which the caller then owns. If `all` is
+ * true, every delayed update counts as due. Returns false if no update is due.
  */
 bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant now, bool all,
                            struct raft_message *out);
 
-/* Returns the milliseconds until the next update is due, or -1 if no update is held. */
+/*
+ * Returns the number of milliseconds until the next delayed commit index update is due, or -1 if
+ * there is none.
+ */
 int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms_instant now);
 
 #endif

@@ -36,7 +36,8 @@ struct peer_encryption_keys {
 struct peer_encryption {
     crypto_secretstream_xchacha20poly1305_state tx;
     crypto_secretstream_xchacha20poly1305_state rx;
-    uint8_t rx_key[PEER_ENCRYPTION_KEY_BYTES]; /* Wiped when the remote stream header arrives. */
+    /* Key for the receiving direction. It is wiped when the remote stream header arrives. */
+    uint8_t rx_key[PEER_ENCRYPTION_KEY_BYTES];
 };
 
 /*

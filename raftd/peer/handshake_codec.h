@@ -59,12 +59,15 @@
 #define PEER_HANDSHAKE_WELCOME_MAX    (PEER_HANDSHAKE_HELLO_BYTES + PEER_HANDSHAKE_RESULT_MAX)
 
 enum peer_channel {
-    PEER_CHANNEL_NONE = 0, /* Used in WELCOME, where the channel is the one requested in HELLO. */
+    /*
+     * The channel value in a WELCOME frame. The connection keeps the channel that HELLO requested.
+     */
+    PEER_CHANNEL_NONE = 0,
     PEER_CHANNEL_MESSAGES = 1,
     PEER_CHANNEL_SNAPSHOT = 2,
 };
 
-/* The local preamble and its secret key. */
+/* The local handshake preamble, and the secret key that matches the public key in the preamble. */
 struct peer_preamble {
     uint8_t bytes[PEER_HANDSHAKE_PREAMBLE_BYTES];
     uint8_t secret[crypto_scalarmult_SCALARBYTES]; /* Must be wiped after use. */

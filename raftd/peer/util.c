@@ -17,7 +17,8 @@ uint64_t peers_now_ms(const struct peers *peers)
 void peers_wake(struct peers *peers)
 {
     if (!peers->closing) {
-        (void)uv_idle_start(&peers->work, peers->on_work); /* Fails only if the callback is NULL. */
+        /* uv_idle_start() fails only if the callback is NULL. */
+        (void)uv_idle_start(&peers->work, peers->on_work);
     }
 }
 

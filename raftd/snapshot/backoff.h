@@ -1,9 +1,10 @@
 /*
  * Exponential backoff between failed snapshot transfers to a member.
  *
- * The core resends a snapshot as soon as a failure is reported to it, so the backoff delays that
- * report. The first failure is reported immediately. The delay then doubles with each failure, up
- * to a maximum. The caller supplies the current time and reports the failures to the core.
+ * The core resends a snapshot as soon as it learns of a failure, so the backoff works by delaying
+ * the failure report. The first failure is reported immediately. The delay then doubles with each
+ * failure, up to a maximum. The caller supplies the current time and reports the failures to the
+ * core.
  */
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
@@ -41,7 +42,11 @@ struct snapshot_backoff {
 
 /* How the caller should handle a failed transfer. */
 struct snapshot_backoff_decision {
-    uint64_t pause_ms; /* If 0, report the failure now. Otherwise wait for snapshot_backoff_due. */
+    /*
+     * Delay before the failure is reported to the core. If 0, report the failure now. Otherwise
+     * wait until snapshot_backoff_due() returns the member.
+     */
+    uint64_t pause_ms;
     uint32_t consecutive; /* Number of consecutive failures. */
     bool log; /* True if the failure should be logged. Logging is rate limited per member. */
 };

@@ -40,8 +40,8 @@ static struct ms_ipc_entry header_of(const struct raft_entry *entry)
 }
 
 /*
- * Sends a single entry, in several parts if needed. An entry can exceed the ring's limit if another
- * member accepts larger requests.
+ * Sends a single entry, in several parts if needed. An entry can exceed the ring's message size
+ * limit if another member accepts larger requests than this node.
  */
 static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *body,
                     const struct raft_entry *entry)
@@ -52,7 +52,10 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
         {&header, sizeof(header)},
         {entry->data, entry->len_bytes},
         {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
-    /* The index and term uniquely identify the entry and all entries before it (Raft 5.3). */
+    /*
+     * The entry's index and term serve as the payload id, because they uniquely identify the entry
+     * and all entries before it (Raft 5.3).
+     */
     const struct ms_link_payload payload = {
         .chunks = chunks, .count = 3, .id = {entry->index, entry->term}};
 
@@ -111,7 +114,7 @@ int entries_decode(const struct raft_alloc *alloc, const uint8_t *payload, size_
     if (rc != MS_OK) {
         goto out;
     }
-    /* Copy before parsing, because storaged can modify the shared ring. */
+    /* Copy the payload before parsing it, because storaged can modify the shared ring. */
     memcpy(copy, payload, payload_bytes);
     walk = (struct ms_entries){.payload = copy, .payload_bytes = payload_bytes};
     entries = calloc(count, sizeof(*entries));

@@ -25,8 +25,8 @@
 size_t entries_fit(const struct raft_entry *entries, size_t count, size_t payload_max);
 
 /*
- * Sends count entries in one message. count must come from entries_fit. Returns the same errors as
- * ms_link_send_long.
+ * Sends `count` entries in one message. `count` must be a value returned by entries_fit(). Returns
+ * the same errors as ms_link_send_long().
  */
 int entries_send(struct ms_link *link, enum ms_ipc_type type, const void *body,
                  const struct raft_entry *entries, size_t count);

@@ -7,8 +7,8 @@
 #define CAPACITY_MIN 256u
 
 /*
- * Returns the memory cost of an entry. The descriptor is included, so that the byte limits also
- * bound the number of empty entries.
+ * Returns the memory cost of an entry. The cost includes the struct raft_entry itself, so that the
+ * byte limits also bound the number of empty entries.
  */
 static uint64_t cost_of(const struct raft_entry *entry)
 {
@@ -81,7 +81,10 @@ static int reserve(struct entry_store *store, size_t extra)
     while (capacity < 2 * needed) {
         capacity *= 2;
     }
-    /* The array is at most half full after a move, so the amortized cost per entry is constant. */
+    /*
+     * Keep the array at most half full after its entries are moved to the front, so that the
+     * amortized cost per entry is constant.
+     */
     if (capacity > store->capacity) {
         grown = calloc(capacity, sizeof(*grown));
         if (grown == NULL) {

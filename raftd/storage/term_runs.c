@@ -38,7 +38,10 @@ raft_index term_runs_first_index(const struct term_runs *terms)
     return terms->runs[0].index;
 }
 
-/* Returns the position of the run that contains index. index must not precede the first run. */
+/*
+ * Returns the position of the run (range of entries with the same term) that contains `index`. The
+ * index must not precede the first run.
+ */
 static size_t find(const struct ms_log_term_run *runs, size_t count, raft_index index)
 {
     size_t low = 0;
@@ -103,7 +106,10 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
     if (older[overlap].term != first.term) {
         return MS_EPROTO;
     }
-    /* Merge the overlapping run with the first known run, and prepend the older runs. */
+    /*
+     * A run is a range of entries with the same term. Merge the received run that overlaps the
+     * first known run into that run, and prepend the older received runs.
+     */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));
     memcpy(terms->runs, older + (overlap - taken), taken * sizeof(terms->runs[0]));

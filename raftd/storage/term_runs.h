@@ -5,8 +5,9 @@
  * fetched from storaged later. Terms change only with elections, so it is enough to store the index
  * at which each term starts.
  *
- * Invariant: the runs increase in both index and term. The first run starts at the oldest known
- * index. Each run ends just before the next one, and the last run ends at last_index.
+ * A run is a range of entries with the same term. Invariant: the runs increase in both index and
+ * term. The first run starts at the oldest known index. Each run ends just before the next one, and
+ * the last run ends at last_index.
  */
 #ifndef METASTORE_RAFTD_STORAGE_TERM_RUNS_H
 #define METASTORE_RAFTD_STORAGE_TERM_RUNS_H
@@ -17,7 +18,10 @@
 #include "common/ipc/catalog.h"
 #include "common/types.h"
 
-/* Maximum number of runs. The oldest runs are dropped beyond this limit. */
+/*
+ * Maximum number of runs (ranges of entries with the same term). The oldest runs are dropped beyond
+ * this limit.
+ */
 #define TERM_RUNS_MAX 2048u
 
 struct term_runs {
@@ -27,8 +31,8 @@ struct term_runs {
 };
 
 /*
- * Resets the runs to a single entry with the given index and term. Every log starts at index 0 with
- * term 0.
+ * Discards all known terms, leaving a single entry with the given index and term. Every log starts
+ * at index 0 with term 0.
  */
 void term_runs_reset(struct term_runs *terms, raft_index index, raft_term term);
 
@@ -48,9 +52,10 @@ raft_term term_runs_at(const struct term_runs *terms, raft_index index);
 void term_runs_compact(struct term_runs *terms, raft_index index);
 
 /*
- * Prepends `count` older runs in LOG_TERMS format. The runs are ignored unless they extend to the
- * first known index. If they do not all fit, the newest runs are kept. Returns MS_EPROTO if the
- * runs are not increasing or conflict with known terms.
+ * Prepends `count` older runs (ranges of entries with the same term), given in LOG_TERMS format.
+ * The runs are ignored unless they extend to the first known index. If they do not all fit, the
+ * newest runs are kept. Returns MS_EPROTO if the runs are not increasing or conflict with known
+ * terms.
  */
 int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older, size_t count,
                     raft_index older_last_index);

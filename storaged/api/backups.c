@@ -41,8 +41,8 @@ static struct api_backup *find_by_snapshot_request(struct api_backups *backups,
 }
 
 /*
- * Ends a backup. A snapshot request cannot be canceled, so the slot stays occupied until that
- * request completes.
+ * Ends a backup. A snapshot request cannot be canceled, so the backup's slot stays occupied until
+ * its snapshot request completes.
  */
 static void end_backup(struct api_backup *backup)
 {
@@ -62,7 +62,10 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
     }
 }
 
-/* Allocates a slot and requests a snapshot. Returns NULL if all slots are in use. */
+/*
+ * Allocates a slot for a new backup and requests a snapshot for it. Returns NULL if all slots are
+ * in use.
+ */
 static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance,
                                        uint64_t request)
 {
@@ -156,7 +159,8 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link)
     }
     backup->status = read_chunk(backup, payload, len_bytes);
     if (backup->status != MS_OK) {
-        return MS_OK; /* the uncommitted message is never visible to the apid */
+        /* the unfinished message is not published in the ring, so the apid never sees it */
+        return MS_OK;
     }
     ms_link_commit(link);
     backup->chunk_requested = false;
@@ -228,5 +232,6 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
     backup->offset = read.offset;
     backup->chunk_requested = true;
     rc = respond(backup, link);
-    return rc == MS_EAGAIN ? MS_OK : rc; /* api_backups_send_pending() retries later */
+    /* if the ring is full, api_backups_send_pending() sends the response later */
+    return rc == MS_EAGAIN ? MS_OK : rc;
 }

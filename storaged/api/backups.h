@@ -33,7 +33,7 @@ struct api_backup {
     bool chunk_requested; /* the apid is waiting for the chunk at offset */
     uint64_t request;
     uint64_t offset;
-    int status; /* an error here is sent to the apid and ends the backup */
+    int status; /* any status other than MS_OK is sent to the apid and ends the backup */
     int fd;     /* -1 until the snapshot is ready */
     uint64_t file_bytes;
 };

@@ -201,7 +201,7 @@ int apply_alarm_command(struct apply_step *step)
     case MS_ALARM_DEACTIVATE:
         return deactivate(step);
     }
-    return MS_OK; /* unreachable: decoding rejects other actions */
+    return MS_OK; /* unreachable, because the command decoder rejects all other alarm actions */
 }
 
 /* ---- rejecting commands ---- */
@@ -226,7 +226,8 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_REVOKE:
         break;
     case MS_COMMAND_COMPACT:
-        changes = step->command->id.client_id != 0; /* automatic compactions have client id 0 */
+        /* history compactions count as client changes unless they are automatic (client id 0) */
+        changes = step->command->id.client_id != 0;
         break;
     case MS_COMMAND_LEASE_RENEW:
     case MS_COMMAND_LEASE_EXPIRE:

@@ -1,5 +1,6 @@
 /*
- * Stores apply times as samples whose spacing grows exponentially with their age.
+ * Records when log indexes were applied. The records are samples whose spacing grows exponentially
+ * with their age.
  */
 #include "storaged/apply/apply_times.h"
 
@@ -20,8 +21,9 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term)
 }
 
 /*
- * Returns the sample to overwrite next. Every other sample goes to level 0. Of the remaining
- * samples, every other sample goes to level 1, and so on.
+ * Returns the sample to overwrite next. Samples are grouped in levels, and each level is written
+ * half as often as the previous level: level 0 receives every second sample, level 1 every fourth
+ * sample, and so on.
  */
 static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {
@@ -44,7 +46,8 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
     /*
-     * store the time first, because the old index paired with the new time is still a valid sample
+     * Store the time before the index. If storaged is killed in between, the old index paired with
+     * the new time is still a valid sample.
      */
     sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;

@@ -45,7 +45,10 @@ static int delete_key(struct execution *execution, const struct ms_kv *old)
 
 /* ---- range deletes ---- */
 
-/* Header of a collected key in the scratch buffer. The key's bytes follow the header. */
+/*
+ * Header of a key that was collected for deletion in the scratch buffer. The key's bytes follow the
+ * header.
+ */
 struct key_header {
     uint64_t lease;
     uint64_t mod_revision;
@@ -56,7 +59,7 @@ struct key_header {
 
 struct key_batch {
     const struct apply_plan *plan;
-    size_t earlier_effects; /* number of changes in the plan that precede this delete */
+    size_t earlier_effects; /* number of the operation's changes that precede this range delete */
     uint8_t *keys;          /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;
@@ -121,8 +124,9 @@ static int delete_collected(struct execution *execution, const struct key_batch 
 }
 
 /*
- * Deletes the committed keys in a range, one buffer at a time, so that memory use is bounded. A
- * valid operation never puts a key in a range that it deletes.
+ * Deletes the keys in a range, as of the last engine commit. The keys are collected and deleted one
+ * buffer at a time, so that memory use is bounded. A valid operation never puts a key in a range
+ * that it deletes.
  */
 static int delete_range(struct execution *execution, const struct apply_effect *effect,
                         size_t earlier_effects)

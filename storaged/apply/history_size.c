@@ -1,5 +1,6 @@
 /*
- * History size buckets. Adjacent buckets are merged when the array is full.
+ * Buckets that count the bytes of MVCC history per range of revisions. Adjacent buckets are merged
+ * when the array is full.
  *
  * The buckets are stored in two metadata records, each named by the record tag and one letter: 'm'
  * for the closed buckets and 'o' for the open (still growing) bucket. A bucket is encoded as its

@@ -5,8 +5,8 @@
  * removed once the store is compacted to the revision of the change. Each bucket counts the bytes
  * that became history within a range of revisions.
  *
- * The buckets are stored as metadata records in the same commit as the changes. They are therefore
- * identical on every node and survive restarts.
+ * The buckets are stored as metadata records in the same engine commit as the changes. They are
+ * therefore identical on every node and survive restarts.
  */
 #ifndef METASTORE_STORAGED_APPLY_HISTORY_SIZE_H
 #define METASTORE_STORAGED_APPLY_HISTORY_SIZE_H
@@ -37,7 +37,8 @@ struct history_size {
     uint64_t bytes;                  /* sum of all buckets */
     uint64_t dropped_bytes;          /* history dropped by compaction since startup */
     uint64_t stored_bytes;           /* total size of the versions written since startup */
-    bool buckets_changed;            /* the closed buckets changed since they were last stored */
+    /* the array of closed buckets has changed since it was last written to the engine */
+    bool buckets_changed;
     bool open_changed;
 };
 
@@ -51,7 +52,10 @@ int history_size_load(struct history_size *history_size, struct engine *engine, 
 int history_size_store(struct history_size *history_size, struct engine *engine,
                        struct ms_err *err);
 
-/* Records that a change at `revision`, the newest revision, turned `bytes` bytes into history. */
+/*
+ * Records that a change made old key versions of total size `bytes` part of the MVCC history.
+ * `revision` is the revision of the change, and must be the newest revision.
+ */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
 /* Returns the current history size plus the history dropped since startup. */

@@ -32,7 +32,7 @@ static int add_result(struct apply_step *step, uint64_t id, uint64_t ttl_s)
 }
 
 /*
- * Deterministically picks an unused lease id. The top bit is clear, because clients treat ids as
+ * Deterministically picks an unused lease id. The id's top bit is 0, because clients treat ids as
  * signed.
  */
 static uint64_t choose_id(const struct apply_step *step)

@@ -50,7 +50,7 @@ struct lease {
 
 struct lease_table;
 
-/* Callbacks for lease changes. They run when the change is made, before it is committed. */
+/* Callbacks for lease changes. They run when the change is made, before the engine commits it. */
 struct lease_table_listener {
     /* a lease was granted, renewed or checkpointed */
     void (*changed)(void *ctx, const struct lease *lease);

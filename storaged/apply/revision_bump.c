@@ -9,15 +9,16 @@
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * Range of terms that are interpreted as the timestamp of a restore. TERM_MIN corresponds to the
- * start of 2025, and TERM_MAX keeps the revision from overflowing.
+ * After a restore, the first term encodes the time of the restore. These constants bound the terms
+ * that are interpreted that way. TERM_MIN corresponds to the start of 2025, and TERM_MAX keeps the
+ * revision from overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
- * One day in milliseconds. It is added to the term if the clock shows a time before a previous
- * restore.
+ * One day in milliseconds. If the clock shows a time before a previous restore, this amount is
+ * added to the backup's term instead of deriving the new term from the clock.
  */
 #define TERM_STEP UINT64_C(86400000)
 

@@ -25,12 +25,15 @@
 #include "common/le.h"
 #include "common/types.h"
 
-/* Revisions per term. This exceeds any cluster's average number of revisions per millisecond. */
+/*
+ * After a restore, the revision jumps to the first term (a time in milliseconds) multiplied by this
+ * factor. The factor exceeds any cluster's average number of revisions per millisecond.
+ */
 #define REVISION_BUMP_PER_TERM UINT64_C(2048)
 
 /*
- * Amount added to the revision if the clock is wrong and the revision derived from the term would
- * not be higher than the current revision.
+ * Amount by which a restore raises the revision if the clock is wrong, meaning that the revision
+ * derived from the term would not exceed the current revision.
  */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 

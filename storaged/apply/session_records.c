@@ -230,14 +230,18 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     return load_chunk(sessions, decode_name(name), value, err);
 }
 
-/* Adds a stored body's size to its chunk and session. The chunks must already be loaded. */
+/*
+ * Adds the size of a stored result body to the totals of its session and its chunk (group of
+ * consecutive outcomes). The chunks must already be loaded.
+ */
 static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
     const struct sessions *sessions = ctx;
     struct session_chunk *chunk = NULL;
     struct session *session;
-    struct session_chunk_name at; /* at.number is a sequence number here, not a chunk number */
+    /* for a result body, at.number is the operation's sequence number, not a chunk number */
+    struct session_chunk_name at;
 
     (void)value;
     if (name_bytes != SESSIONS_NAME_BYTES || value_bytes == 0 || value_bytes > SESSIONS_BODY_MAX) {

@@ -12,7 +12,10 @@
 
 /* ---- changes to be flushed ----------------------------------------------------------------- */
 
-/* Reserves space for `more` additional changes, so that add_change() cannot fail. */
+/*
+ * Reserves space for `more` additional elements in the list of changed chunks, so that add_change()
+ * cannot fail.
+ */
 static int reserve_changes(struct sessions *sessions, size_t more)
 {
     return MS_ARRAY_RESERVE(&sessions->changed, &sessions->changed_capacity,
@@ -183,8 +186,8 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
 }
 
 /*
- * Finds or allocates the session and the chunk for an entry. All allocations happen here, before
- * the table is modified.
+ * Finds or allocates the session and the chunk (group of consecutive outcomes) that will hold an
+ * operation's outcome. All allocations happen here, before the session table is modified.
  */
 static int find_or_allocate(struct sessions *sessions, const struct sessions_entry *entry,
                             struct session **session, struct session_chunk **chunk,
@@ -195,7 +198,10 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
     struct session_chunk *found =
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
-    /* Evicting a session and raising a watermark may each change all chunks of one session. */
+    /*
+     * Reserve space for two sessions' worth of changed chunks. Evicting a session may change all of
+     * its chunks, and so may dropping the old outcomes of the current session.
+     */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");
     }

@@ -4,11 +4,12 @@
  * operation ids.
  *
  * Sessions are part of the replicated state. They are written as metadata records in the same
- * commit as the operations, so snapshots include them. An outcome is kept until the client
+ * engine commit as the operations, so snapshots include them. An outcome is kept until the client
  * acknowledges it. The limits below bound the state of a client that never acknowledges.
  *
- * One record holds SESSIONS_CHUNK consecutive outcomes of a session. Each operation therefore
- * rewrites only one small record, however many outcomes are kept. The columns are offset and size:
+ * A session's watermark is the lowest sequence number whose outcome is kept. One record, called a
+ * chunk, holds SESSIONS_CHUNK consecutive outcomes of a session. Each operation therefore rewrites
+ * only one small record, however many outcomes are kept. The columns are offset and size:
  *
  *   name   0   1  'a'
  *          1   8  client id, big-endian
@@ -75,7 +76,7 @@ struct sessions;
 enum op_outcome_flag {
     OUTCOME_BODY_STORED = 1,  /* the result body is stored */
     OUTCOME_BODY_OMITTED = 2, /* the result had a body, but it was too large to store */
-    OUTCOME_WROTE = 4,        /* the operation created this revision */
+    OUTCOME_WROTE = 4,        /* the operation created the revision that the outcome holds */
 };
 
 struct op_outcome {
@@ -90,8 +91,8 @@ struct sessions_entry {
     uint64_t ack_seq;     /* the client has received all results below this sequence number */
     raft_index log_index; /* index of the operation's log entry */
     /*
-     * for a duplicate, the stored outcome; for a new operation, an outcome without OUTCOME_BODY_*
-     * flags
+     * the stored outcome if the operation is a retry; otherwise the new outcome, without
+     * OUTCOME_BODY_* flags
      */
     struct op_outcome outcome;
     const uint8_t *body; /* result body of a new operation; borrowed */
@@ -130,20 +131,21 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
 
 /*
  * Records an operation's outcome and the client's acknowledgment. The operation's sequence number
- * must not be below the watermark (asserted). Result bodies are written to, or removed from, the
- * engine's open batch immediately. Returns MS_ENOMEM, with the table unchanged, or an engine error.
+ * must not be below the lowest sequence number that the session still keeps (asserted). Result
+ * bodies are written to, or removed from, the engine's open batch immediately. Returns MS_ENOMEM,
+ * with the table unchanged, or an engine error.
  */
 int sessions_record(struct sessions *sessions, struct engine *engine,
                     const struct sessions_entry *entry, struct ms_err *err);
 
 /*
- * Appends an operation's stored result body to out. Returns MS_ENOENT if the last commit does not
- * contain the body. Can also return MS_EFULL, MS_ENOMEM or an engine error.
+ * Appends an operation's stored result body to out. Returns MS_ENOENT if the last engine commit
+ * does not contain the body. Can also return MS_EFULL, MS_ENOMEM or an engine error.
  */
 int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_writer *out,
                   struct ms_err *err);
 
-/* Writes the chunks changed since the last flush to the engine's open batch. */
+/* Writes the session records that changed since the last call to the engine's open batch. */
 int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_err *err);
 
 /* Returns the number of sessions, for tests and statistics. */

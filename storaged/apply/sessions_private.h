@@ -8,11 +8,12 @@
 
 /* SESSIONS_CHUNK consecutive outcomes, stored as one metadata record. */
 struct session_chunk {
-    uint64_t number; /* seq / SESSIONS_CHUNK */
+    uint64_t number; /* chunk number: an operation's sequence number divided by SESSIONS_CHUNK */
     raft_index last_index;
     uint64_t watermark;
-    bool dirty;                     /* the chunk is listed in sessions->changed */
-    size_t body_bytes;              /* total size of the chunk's stored bodies */
+    bool dirty; /* the chunk is listed in sessions->changed */
+    /* total size of the result bodies stored for this chunk's operations */
+    size_t body_bytes;
     uint64_t slots[SESSIONS_CHUNK]; /* encoded outcomes */
 };
 
@@ -27,7 +28,7 @@ struct session {
     uint64_t watermark;
     raft_index last_index;
     uint64_t newest;   /* highest chunk number in use */
-    size_t body_bytes; /* total size of the session's stored bodies */
+    size_t body_bytes; /* total size of the result bodies stored for this session */
     /* indexed by chunk number modulo the array size */
     struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
@@ -40,7 +41,7 @@ struct session_chunk_name {
 struct sessions {
     size_t count;
     struct session *list[SESSIONS_MAX]; /* sorted by client id */
-    /* chunks to write at the next flush, or to delete if they were dropped */
+    /* chunks that the next sessions_flush() must write, or must delete if they were dropped */
     struct session_chunk_name *changed;
     size_t changed_count;
     size_t changed_capacity;
@@ -73,7 +74,7 @@ static inline struct session_chunk *session_chunk(const struct session *session,
 /* Encodes an outcome in the 8-byte format described in sessions.h. Never returns 0. */
 uint64_t session_slot_encode(struct op_outcome outcome);
 
-/* Decodes a nonzero slot that session_slot_encode() produced. */
+/* Decodes an outcome that session_slot_encode() encoded. The encoded value must not be 0. */
 struct op_outcome session_slot_decode(uint64_t slot);
 
 /*
@@ -84,7 +85,10 @@ struct op_outcome session_slot_decode(uint64_t slot);
 int session_body_store(struct session *session, struct session_chunk *chunk, struct engine *engine,
                        const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
-/* Deletes the stored bodies of a chunk that is being dropped. */
+/*
+ * Deletes the stored result bodies of a chunk (group of consecutive outcomes) that is being
+ * dropped.
+ */
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,
                           struct engine *engine, struct ms_err *err);
 

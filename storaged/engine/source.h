@@ -14,7 +14,10 @@ struct engine_source {
     struct ms_err *err;
 };
 
-/* Returns a reader of the engine's last commit. Use it only on the engine's owner thread. */
+/*
+ * Returns a reader that sees the engine's last commit. Use the reader only on the thread that owns
+ * the engine.
+ */
 struct ms_kv_reader engine_source(struct engine_source *source);
 
 #endif

@@ -79,7 +79,7 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
     }
     (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
-        /* the old state is never reused, so free its memory now */
+        /* the previous copy of the key-value state is never reused, so free its memory now */
         rc = state_dir_remove_unused(state_dir, err);
     }
     return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;

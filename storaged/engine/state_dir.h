@@ -22,7 +22,7 @@
 
 /* The location of one state (an LMDB environment or a RocksDB database). */
 struct state_location {
-    uint64_t epoch; /* unique for each state */
+    uint64_t epoch; /* number that is unique for each state and names the state's directory */
     char path[STATE_DIR_PATH_BYTES];
 };
 
@@ -51,15 +51,15 @@ struct state_dir_ops {
 struct state_dir {
     const struct state_dir_ops *ops;
     int dir_fd;                   /* descriptor of `directory`, owned by the implementation */
-    struct state_location in_use; /* epoch is 0 if no state is in use */
+    struct state_location in_use; /* the state that is in use; its epoch is 0 if there is none */
     bool from_checkpoint;         /* the state in use was loaded from a shutdown checkpoint */
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
 /*
  * Closes the state directory, whose engines must already be closed. Pass true for `stopped` in a
- * graceful shutdown. This allows deleting data that can be rebuilt from snapshots and the log.
- * Accepts NULL.
+ * graceful shutdown, which allows the implementation to delete data that can be rebuilt from
+ * snapshots and the log. Accepts NULL.
  */
 void state_dir_close(struct state_dir *state_dir, bool stopped);
 
@@ -80,8 +80,8 @@ int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
                             const char **invalid_reason, struct ms_err *err);
 
 /*
- * Creates a new, empty state and makes it the state in use. Each call creates a new epoch. Returns
- * MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
+ * Creates a new, empty state and starts using it. Each call creates a new numbered directory (an
+ * epoch). Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err);
 
@@ -103,7 +103,10 @@ int state_dir_create_engine(const struct state_dir *state_dir,
                             const struct state_location *location, struct engine **out,
                             struct ms_err *err);
 
-/* Makes the state at the given location the state in use. Returns the previous epoch. */
+/*
+ * Starts using the state at the given location. Returns the epoch (directory number) of the state
+ * that was in use before.
+ */
 uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location);
 
 /*
@@ -112,7 +115,7 @@ uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_locati
  */
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err);
 
-/* Returns the epoch of the state in use. */
+/* Returns the epoch (directory number) of the state in use. */
 uint64_t state_dir_epoch(const struct state_dir *state_dir);
 
 /*
@@ -122,8 +125,8 @@ uint64_t state_dir_epoch(const struct state_dir *state_dir);
 const char *state_dir_path(const struct state_dir *state_dir);
 
 /*
- * Makes the state with an existing epoch number the state in use. Only implementations of struct
- * state_dir call this function.
+ * Starts using the existing state with the given epoch (directory number). Only implementations of
+ * struct state_dir call this function.
  */
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch);
 

@@ -99,8 +99,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
             return rc;
         }
         /*
-         * Stage the hard state with the last chunk, because its commit index may refer to the last
-         * entry.
+         * Stage the hard state with the message's last chunk of entries, because the commit index
+         * in the hard state may refer to the last entry.
          */
         hard_state =
             staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;

@@ -1,5 +1,6 @@
 /*
- * Append staging: validates one message from raftd's log link and stages it in the log store.
+ * Append staging: validates one message from raftd's log link and stages it in the log store,
+ * meaning that the data is buffered for the next sync.
  *
  * A message may contain more entries than fit into one batch. Such a message is staged in chunks,
  * with a sync whenever the batch is full. struct append_staging keeps the position within the
@@ -40,7 +41,7 @@ struct append_staging {
     struct ms_entries entries;
     uint32_t entries_left; /* Number of entries in the message that are not yet decoded. */
     raft_index next_index;
-    bool has_chunk; /* True if `chunk` is decoded but not yet staged. */
+    bool has_chunk; /* True if `chunk` is decoded but not yet passed to the log store. */
     size_t chunk_count;
     struct log_entry chunk[APPEND_STAGING_CHUNK_ENTRIES];
 };

@@ -56,7 +56,7 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must stall writes. */
 struct log_thread_write_stall {
-    bool stalls; /* Stall writes now, unless writes are already being rejected. */
+    bool stalls; /* If true, pause writes now, unless writes are already being rejected. */
     /* When the log is low on disk space, stall writes instead of rejecting them. */
     bool waits_for_space;
 };

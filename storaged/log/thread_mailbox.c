@@ -1,5 +1,6 @@
 /*
- * The log thread's two mailboxes: requests from the owner, and events for the owner.
+ * The log thread's two mailboxes. One carries requests from the thread that started the log thread,
+ * and the other carries events back.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -114,8 +115,8 @@ void log_thread_take_requests(struct log_thread *thread)
     pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
         /*
-         * A link that is still pending is obsolete, because either a newer link replaces it or the
-         * raftd at its other end has died too.
+         * Discard a link that the log thread has not started using yet. Either a newer link
+         * replaces that link, or the raftd at its other end has also died.
          */
         older = pending->link;
         pending->link = requests->link;

@@ -38,7 +38,8 @@ struct log_thread {
     struct log_thread_requests pending;
     struct append_staging staging;
     size_t staged_bytes;
-    uint64_t staged_seq;  /* Sequence number of the last fully staged message. */
+    /* Sequence number of the last message that was completely passed to the log store. */
+    uint64_t staged_seq;
     uint64_t durable_seq; /* Sequence number of the last durable message. */
     uint64_t acked_seq;
     enum ms_log_space_level space_level;

@@ -38,8 +38,8 @@
 #define CONTENT_AT   4096
 #define PART_FILE    "image.part"
 /*
- * Size of one copy step, chosen so that the data stays in the CPU cache between hashing and
- * writing.
+ * Number of bytes copied at a time, chosen so that the data stays in the CPU cache between hashing
+ * and writing.
  */
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
@@ -86,7 +86,7 @@ static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instan
            elapsed_ms * (copy->len_bytes / CHUNK_BYTES) > copy->budget_ms * (done / CHUNK_BYTES);
 }
 
-/* Performs the copy and computes the checksum of the copied bytes. */
+/* Copies the data that `copy` describes, and computes the checksum of the copied bytes. */
 static int copy_all(const struct copy *copy, uint64_t *checksum, struct ms_err *err)
 {
     struct ms_instant began = ms_clock_now();

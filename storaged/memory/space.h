@@ -3,8 +3,9 @@
  * before they are used.
  *
  * Writing to a mapped page that tmpfs cannot back kills the process with SIGBUS. Pages are
- * therefore allocated in steps, ahead of the used part of the file. This reserve also lets deletes,
- * compaction and already accepted writes succeed after the store is reported as full.
+ * therefore allocated in steps, ahead of the used part of the file. These preallocated pages (the
+ * reserve) also let deletes, compaction and already accepted writes succeed after the store is
+ * reported as full.
  */
 #ifndef METASTORE_STORAGED_MEMORY_SPACE_H
 #define METASTORE_STORAGED_MEMORY_SPACE_H
@@ -23,8 +24,9 @@ struct memory_space {
     uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
     uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
-    uint32_t unmeasured_commits;  /* Commits since the last measurement. */
-    uint64_t measured_file_bytes; /* File size at the last measurement. */
+    /* Number of LMDB commits since the memory usage was last measured. */
+    uint32_t unmeasured_commits;
+    uint64_t measured_file_bytes; /* File size when the memory usage was last measured. */
     /* The file system had no space to preallocate more of the file. */
     bool cannot_grow;
     /* The file cannot grow (cannot_grow is true) and also has too few free pages. */
@@ -33,14 +35,14 @@ struct memory_space {
 };
 
 /*
- * Returns the map size to use for a memory limit. The part above the limit uses only address space,
- * not memory.
+ * Returns the size of the LMDB memory map to use for a given memory limit. The part of the map
+ * above the limit uses only address space, not memory.
  */
 uint64_t memory_space_map_bytes(uint64_t limit_bytes);
 
 /*
- * Initializes `space` for an open environment and allocates the initial reserve. Returns MS_ENOSPC
- * if no reserve can be allocated.
+ * Initializes `space` for an open LMDB environment and preallocates the first pages of its file.
+ * Returns MS_ENOSPC if no pages can be preallocated.
  */
 int memory_space_init(struct memory_space *space, MDB_env *env, uint64_t limit_bytes,
                       uint64_t map_bytes, struct ms_err *err);

@@ -3,7 +3,7 @@
  *
  * The parent directory, usually /dev/shm, may be writable by other users. The state directory is
  * therefore used only if it is a real directory, belongs to the current user and has no permissions
- * for anyone else. After that check, it is accessed only through its descriptor.
+ * for anyone else. After that check, the state directory is accessed only through its descriptor.
  */
 #include "storaged/memory/state_dir.h"
 
@@ -39,12 +39,15 @@
 #define PATH_BYTES      4096
 #define OWNER_BYTES_MAX (PATH_BYTES + 256)
 
-/* Maximum number of attempts to lock the directory if it is removed concurrently. */
+/*
+ * Maximum number of attempts to lock the state directory. An attempt is repeated if another process
+ * removes the directory at the same time.
+ */
 #define LOCK_TRIES 8
 
 struct memory_state_dir {
     struct state_dir base;
-    int parent_fd; /* The parent directory. */
+    int parent_fd; /* Descriptor of the directory that contains the state directory. */
     /*
      * Descriptor of the file that records which node owns the directory. This process has locked
      * the file.
@@ -58,7 +61,8 @@ struct memory_state_dir {
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
     /*
-     * True if storaged crashed. The contents of the shutdown checkpoint may have caused the crash.
+     * True if the previous storaged process crashed. The contents of the shutdown checkpoint may
+     * have caused that crash.
      */
     bool checkpoint_is_suspect;
     uint64_t data_id;
@@ -92,7 +96,10 @@ static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err
     return rc;
 }
 
-/* Formats the expected contents of the owner file for this node and the current boot. */
+/*
+ * Formats the text that the state directory's owner file should contain for this node and the
+ * current boot of the machine.
+ */
 static int owner_text(const struct memory_state_dir_options *options, char *dst, struct ms_err *err)
 {
     char boot_id[BOOT_ID_BYTES];
@@ -112,7 +119,7 @@ static int owner_text(const struct memory_state_dir_options *options, char *dst,
 
 /* ---- epochs -------------------------------------------------------------------------------- */
 
-/* Returns the space allocated to the LMDB file of the state that is in use. */
+/* Returns the number of bytes allocated to the LMDB file that holds the current state. */
 static uint64_t occupied_bytes(const struct memory_state_dir *dir)
 {
     char path[NAME_BYTES + sizeof("/" MS_MEMDB_DATA_FILE)];
@@ -243,7 +250,10 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
     } else if (options->previous_end == MS_END_CRASHED) {
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
-        /* The crash marker file is missing, and it may have recorded a crash. */
+        /*
+         * The crash marker file was missing. A crash cannot be ruled out, because the removed file
+         * may have recorded a crash.
+         */
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
         *out = "the previous storaged left a crash marker";
@@ -349,8 +359,8 @@ static uint64_t free_bytes(int fd)
 static const char not_enough_space[] = "the memory directory has too little free space";
 
 /*
- * Returns the reason to fall back to another directory after this error, or NULL if falling back
- * would not help.
+ * Returns a message that explains why the given error calls for a fallback to another directory.
+ * Returns NULL if another directory would not help.
  */
 static const char *fallback_reason_for(int rc, int sys_errno)
 {
@@ -380,7 +390,11 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         return rc;
     }
     *unusable_reason = NULL;
-    err = err == NULL ? &local_err : err; /* The fallback decision needs err->sys_errno. */
+    /*
+     * err must not be NULL, because err->sys_errno is needed to decide whether to fall back to
+     * another directory.
+     */
+    err = err == NULL ? &local_err : err;
     if (snprintf(dir->base.directory, sizeof(dir->base.directory), "%s/%s", parent, dir->name) >=
         (int)sizeof(dir->base.directory)) {
         return ms_err_set(err, MS_EINVAL, 0, "path of the memory directory is too long");

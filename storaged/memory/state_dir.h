@@ -23,13 +23,13 @@ struct memory_state_dir_options {
     bool dir_is_default;
     /* Absolute path of the node's data directory, which is the fallback location. */
     const char *node_dir;
-    uint64_t data_id;     /* Id of the data directory. */
+    uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };
 
-/* Minimum free space for a file system to be used for the memory engine. */
+/* Minimum free space that a file system must have to hold the memory engine's file. */
 #define MEMORY_STATE_DIR_BYTES_MIN (UINT64_C(64) << 20)
 
 /*
@@ -65,8 +65,8 @@ uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir);
 const char *memory_state_dir_fallback_reason(const struct state_dir *dir);
 
 /*
- * Returns the descriptor of the crash marker file, for crash_marker_install(). The descriptor is
- * borrowed and valid until the state directory is closed.
+ * Returns the descriptor of the crash marker file, to be passed to crash_marker_install(). The
+ * descriptor is borrowed and valid until the state directory is closed.
  */
 int memory_state_dir_marker_fd(const struct state_dir *dir);
 

@@ -40,8 +40,8 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
 }
 
 /*
- * Writes the snapshot header and the log suffix, and sets *next to the sink for the state's
- * content.
+ * Writes the snapshot header and the log suffix (the log entries after the state's applied index).
+ * Sets *next to the sink that receives the state's content.
  */
 static int begin(void *ctx, const struct snapshot_summary *summary, struct engine_sink *next,
                  struct ms_err *err)
@@ -55,7 +55,10 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
                        : rc;
 }
 
-/* Writes a backup with an empty state, for a log that has all entries from the beginning. */
+/*
+ * Writes a backup that consists of an empty state and the whole log. The log must still have all
+ * entries, starting at index 1.
+ */
 static int write_log_only(struct extract *extract, struct ms_err *err)
 {
     struct snapshot_summary *summary = calloc(1, sizeof(*summary));
@@ -93,7 +96,9 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
     return rc;
 }
 
-/* Writes the state at path together with the log entries after it. */
+/*
+ * Writes a backup that consists of the state stored at `path` and the log entries after that state.
+ */
 static int write_state(struct extract *extract, const char *path, struct ms_err *err)
 {
     struct snapshot_source source = {.fd = -1};

@@ -8,9 +8,10 @@
 #include "storaged/offline/check.h"
 
 /*
- * Checks the data directory like check_node(), then writes the newest valid state and all log
- * entries after it (snapshot/log_suffix.h) to fd (borrowed). The result is the same kind of backup
- * that a running node without a leader produces. The data directory is not modified. Errors:
+ * Checks the data directory like check_node(), then writes a backup to the borrowed descriptor fd.
+ * The backup holds the newest valid state and all later log entries (see snapshot/log_suffix.h).
+ * The result is the same kind of backup that a running node without a leader produces. The data
+ * directory is not modified. Errors:
  *
  *   MS_ECORRUPT      the log is corrupt, or no valid state is contiguous with it; the
  *                    corrupt files are reported as findings

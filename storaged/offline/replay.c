@@ -1,6 +1,6 @@
 /*
- * Replays a backup's log suffix in a memory engine whose file is on disk, so the state may be
- * larger than memory.
+ * Replays a backup's log suffix (the log entries stored after its state) in a temporary memory
+ * engine. The engine's file is on disk, so the state may be larger than memory.
  */
 #include "storaged/offline/replay.h"
 
@@ -35,8 +35,12 @@ struct replay {
      * during export.
      */
     struct engine_sink next;
-    uint64_t created_ms;           /* Creation time of the backup. */
-    uint64_t last_stable_revision; /* Revisions up to and including this one are not shifted. */
+    uint64_t created_ms; /* Creation time of the backup. */
+    /*
+     * Revisions up to and including this revision keep their numbers. Later revisions are increased
+     * by `shift`.
+     */
+    uint64_t last_stable_revision;
     /*
      * Amount added to the revisions after last_stable_revision. It is 0 until replay_finish() is
      * called.
@@ -110,8 +114,8 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * An empty entry changes the revision only if it is the first entry of a cluster that was
-         * itself restored.
+         * An empty log entry changes the revision only if it is the first entry of a cluster that
+         * was itself restored from a backup.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -1,11 +1,12 @@
 /*
- * Applies a backup's log suffix (snapshot/log_suffix.h) to the state in that backup.
+ * Applies a backup's log suffix (the log entries after its applied index; see
+ * snapshot/log_suffix.h) to the state in that backup.
  *
- * Conditions in these entries refer to revisions assigned by earlier entries. The entries are
- * therefore applied in a temporary engine, exactly as the old cluster applied them. Some entries
- * may never have been committed, and the old cluster may have assigned their revisions to other
- * values. To avoid such conflicts, the export shifts the suffix's revisions into a range that was
- * never used, and preserves their order (storaged/apply/revision_bump.h).
+ * Transaction conditions in these entries refer to revisions assigned by earlier entries. The
+ * entries are therefore applied in a temporary engine, exactly as the old cluster applied them.
+ * Some entries may never have been committed, and the old cluster may have assigned their revisions
+ * to other values. To avoid such conflicts, replay_export() shifts the suffix's revisions into a
+ * range that was never used, and preserves their order (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.
@@ -19,9 +20,10 @@
 struct replay;
 
 /*
- * Creates a temporary engine in directory, which needs disk space for the whole state. Sets *state
- * to a sink for the backup's content, valid until the next replay call. This function and the
- * following ones can fail with MS_ENOSPC, MS_EIO or MS_ENOMEM.
+ * Creates a temporary engine in `directory`, which needs disk space for the whole state. Sets
+ * *state to a sink for the backup's content. The sink is valid until the next call to a replay_*()
+ * function. This function and the functions declared below can fail with MS_ENOSPC, MS_EIO or
+ * MS_ENOMEM.
  */
 int replay_create(const char *directory, struct replay **out, struct engine_sink *state,
                   struct ms_err *err);
@@ -36,7 +38,10 @@ int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info
 /* Ends the replay and sets *out to the snapshot header of the resulting state. */
 int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err);
 
-/* Writes the resulting state to sink. Errors from the sink are passed on. */
+/*
+ * Writes the state that results from the replay to `sink`. If the sink returns an error, this
+ * function returns that error.
+ */
 int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err);
 
 /* Frees the replay and removes its directory. May be called at any stage. Accepts NULL. */

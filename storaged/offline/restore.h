@@ -22,13 +22,14 @@ struct restore_options {
     const char *name; /* Name of the backup, used in error messages. */
     uint64_t digest;  /* Expected digest, from an earlier snapshot_verify() of the file. */
     /*
-     * Only node_dir, raft_log and max_request_bytes are used. node_dir must exist and contain no
-     * storaged files.
+     * Node configuration. Only its node_dir, raft_log and max_request_bytes fields are used. The
+     * directory node_dir must exist and must contain no storaged files.
      */
     const struct ms_config *config;
-    /* Membership of the new cluster. Its cluster ID is ignored. */
+    /* Membership of the new cluster. The cluster ID in this struct is ignored. */
     const struct ms_conf_state *conf;
-    const char *token; /* Distinguishes clusters restored from the same backup. May be "". */
+    /* A string that gives different IDs to clusters restored from the same backup. May be "". */
+    const char *token;
     /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.
@@ -45,8 +46,8 @@ uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, c
 
 /*
  * Durably writes the restored snapshot and log. The caller creates the node directory and removes
- * it after an error. *summary describes the backup, with the revision and key count after replaying
- * its log suffix (replay.h). *cluster_id is set to the new cluster's ID. Errors:
+ * that directory after an error. *summary describes the backup, with the revision and key count
+ * after replaying its log suffix (replay.h). *cluster_id is set to the new cluster's ID. Errors:
  *
  *   MS_ECORRUPT      the backup is corrupt or does not match options->digest
  *   MS_EINVAL        the backup is empty: no entry was ever applied

@@ -32,7 +32,8 @@ static void on_fatal_signal(int number)
         }
     }
     /*
-     * The signal stays blocked until this handler returns, and then triggers the previous action.
+     * The raised signal stays blocked until this handler returns. The signal then triggers the
+     * action that was set before this handler was installed.
      */
     (void)raise(number);
 }

@@ -2,8 +2,8 @@
  * Crash marker: records in a file that storaged has crashed.
  *
  * After a crash, the memory engine's file cannot be trusted, because a stray write may have
- * corrupted it. The supervisor normally reports the crash to the next storaged process. The marker
- * covers the case in which the supervisor has died too.
+ * corrupted the file. The supervisor normally reports the crash to the next storaged process. The
+ * marker covers the case in which the supervisor has died too.
  */
 #ifndef METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H
 #define METASTORE_STORAGED_RECOVERY_CRASH_MARKER_H

@@ -1,12 +1,15 @@
 /*
- * The change map is a hash table and a queue of the same items.
+ * The change map keeps each item both in a hash table (for lookup by key) and in a queue (ordered
+ * by last use).
  */
 #include "storaged/rocks/change_map.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* Initial size of the hash table, which is enough for a typical batch. */
+/*
+ * Initial size of the hash table, which is enough for the keys changed by a typical engine batch.
+ */
 #define INITIAL_KEYS 256
 
 static size_t item_bytes(const struct ms_kv *kv)
@@ -70,7 +73,7 @@ static struct rocks_change_item *lookup(const struct rocks_change_map *map, uint
     return NULL;
 }
 
-/* Removes an item from the map and returns it. Accepts NULL. */
+/* Removes an item from the map and returns that item. `item` may be NULL. */
 static struct rocks_change_item *take(struct rocks_change_map *map, struct rocks_change_item *item)
 {
     if (item != NULL) {
@@ -87,7 +90,8 @@ void rocks_change_map_add(struct rocks_change_map *map, struct rocks_change_item
 
     item->hash = ms_hash_table_hash(&map->by_key, kv->key, kv->key_bytes);
     free(take(map, lookup(map, item->hash, kv->key, kv->key_bytes)));
-    (void)ms_hash_table_add(&map->by_key, &item->by_key); /* Cannot fail in a reserved table. */
+    /* Adding cannot fail, because rocks_change_map_init() has already allocated the hash table. */
+    (void)ms_hash_table_add(&map->by_key, &item->by_key);
     ms_queue_append(&map->by_age, &item->by_age);
     map->bytes += item_bytes(kv);
 }

@@ -1,9 +1,11 @@
 /*
- * Change map: holds a copy of the newest change of each key, in the order of their last use.
+ * Change map: holds a copy of the newest change of each key. The changes are ordered by the time of
+ * their last use.
  *
- * The engine has two maps. One indexes the current batch, because a batch is not visible in RocksDB
- * until it is committed, but later changes in a batch depend on earlier ones. The other is part of
- * the key cache. A commit moves the items from the first map to the second without copying them.
+ * The RocksDB engine has two change maps. The first map indexes the current write batch. This index
+ * is needed because later changes in a batch depend on earlier changes, which are not visible in
+ * RocksDB until the batch is committed. The second map is part of the key cache. An engine commit
+ * moves the items from the first map to the second without copying them.
  */
 #ifndef METASTORE_STORAGED_ROCKS_CHANGE_MAP_H
 #define METASTORE_STORAGED_ROCKS_CHANGE_MAP_H
@@ -14,19 +16,21 @@
 #include "common/queue.h"
 #include "storaged/engine/engine.h"
 
-/* A copy of a change. It is a single allocation, which free() releases. */
+/*
+ * A copy of one change to a key. The whole item is a single allocation and is released with free().
+ */
 struct rocks_change_item {
     struct ms_hash_node by_key;
     struct ms_queue_node by_age;
     uint64_t hash;
-    struct engine_change change; /* Its key and value point into `data`. */
+    struct engine_change change; /* The key and value of this change point into the `data` field. */
     uint8_t data[];
 };
 
 /* An initialized map must not be moved in memory. */
 struct rocks_change_map {
     struct ms_hash_table by_key;
-    struct ms_queue by_age; /* Owns the items. The least recently used one is first. */
+    struct ms_queue by_age; /* Queue that owns the items. The least recently used item is first. */
     size_t bytes;           /* Total size of all items. */
 };
 
@@ -39,7 +43,10 @@ int rocks_change_map_init(struct rocks_change_map *map);
 /* Frees the map and its items. Safe to call on a zero-initialized struct. */
 void rocks_change_map_fini(struct rocks_change_map *map);
 
-/* Takes ownership of an item and adds it. Frees any earlier item with the same key. */
+/*
+ * Adds an item to the map, which takes ownership of the item. Frees any earlier item with the same
+ * key.
+ */
 void rocks_change_map_add(struct rocks_change_map *map, struct rocks_change_item *item);
 
 /* Returns the item for `key` and marks it as the most recently used, or returns NULL. */
@@ -49,7 +56,9 @@ struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, co
 /* Removes and frees the item for `key`, if there is one. */
 void rocks_change_map_remove(struct rocks_change_map *map, const uint8_t *key, size_t key_bytes);
 
-/* Removes the least recently used item, which the caller then owns. Returns NULL if there is none.
+/*
+ * Removes and returns the least recently used item, which the caller then owns. Returns NULL if the
+ * map is empty.
  */
 struct rocks_change_item *rocks_change_map_take_oldest(struct rocks_change_map *map);
 

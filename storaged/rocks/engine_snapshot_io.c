@@ -4,7 +4,8 @@
  * Export reads everything from one read view, which later writes do not affect.
  *
  * Installation turns each change into a version row and a history row. The changes contain all the
- * data, so the per-key revision lists that precede them are only validated.
+ * data. The per-key revision lists, which precede the changes in a snapshot, are therefore
+ * validated but not stored.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -13,7 +14,10 @@
 #include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"
 
-/* An installation writes its batch once the batch has this many bytes. */
+/*
+ * During snapshot installation, the write batch is written to RocksDB whenever it reaches this many
+ * bytes.
+ */
 #define INSTALL_BYTES ((size_t)4 << 20)
 
 struct engine_snapshot {
@@ -71,7 +75,7 @@ void rocks_engine_snapshot_end(struct engine *base, struct engine_snapshot *snap
     free(snapshot);
 }
 
-/* The revisions collected so far for the current key of an export. */
+/* The revisions collected so far for the key that a snapshot export is processing. */
 struct key_revs {
     uint8_t key[MS_KEY_BYTES_MAX];
     size_t key_bytes;
@@ -82,7 +86,10 @@ struct key_revs {
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
-/* Sends the collected revisions, which are stored newest first, in ascending order. */
+/*
+ * Sends the collected revisions of a key to the snapshot sink in ascending order. The revisions
+ * were collected newest first.
+ */
 static int send_reversed(const struct key_revs *at, const struct engine_sink *sink,
                          struct ms_err *err)
 {
@@ -95,8 +102,8 @@ static int send_reversed(const struct key_revs *at, const struct engine_sink *si
 }
 
 /*
- * Sends the revisions of a key that has more than ENGINE_REVS_MAX revisions. Iterates backward,
- * starting at the key's oldest version.
+ * Sends the revisions of a key to the snapshot sink when the key has more than ENGINE_REVS_MAX
+ * revisions. Iterates backward, starting at the key's oldest version.
  */
 static int send_backwards(const struct engine_snapshot *snapshot, const struct key_revs *at,
                           const struct engine_sink *sink, struct ms_err *err)
@@ -220,7 +227,10 @@ static int export_keys(const struct engine_snapshot *snapshot, const struct engi
     return rc;
 }
 
-/* Loads and sends the change identified by the key and revision in `found`. */
+/*
+ * Loads the change identified by the key and revision in `found`, and sends the change to the
+ * snapshot sink.
+ */
 static int export_change(const struct engine_snapshot *snapshot, struct rocks_layout_key *name,
                          struct ms_change *found, const struct engine_sink *sink,
                          struct ms_err *err)
@@ -295,7 +305,7 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
 
 /* ---- installation -------------------------------------------------------------------------- */
 
-/* Writes the batch if it has reached INSTALL_BYTES. */
+/* Writes the pending write batch to RocksDB if the batch has reached INSTALL_BYTES. */
 static int install_write(struct rocks_engine *engine, struct ms_err *err)
 {
     return rocks_batch_bytes(engine->batch) < INSTALL_BYTES ? MS_OK
@@ -328,8 +338,8 @@ static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,
 static int install_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
     /*
-     * Record the previous version as unknown. Looking it up for every change would dominate the
-     * installation time.
+     * Record the key's previous version as unknown. Looking up that version for every change would
+     * dominate the time needed to install a snapshot.
      */
     const struct rocks_layout_prev prev = {.tombstone = change->tombstone, .is_known = false};
     struct rocks_engine *engine = ctx;

@@ -107,7 +107,10 @@ void rocks_layout_set_rev(struct rocks_layout_key *dst, uint64_t revision, uint3
  */
 void rocks_layout_skip_key(struct rocks_layout_key *dst);
 
-/* Returns the length of an encoded key, including the revision suffix. */
+/*
+ * Returns the length of an encoded key, including the suffix that holds the revision and
+ * sub-revision.
+ */
 static inline size_t rocks_layout_bytes(const struct rocks_layout_key *key)
 {
     return key->prefix_bytes + ROCKS_LAYOUT_REV_BYTES;
@@ -162,8 +165,8 @@ int rocks_layout_decode_history_key(const uint8_t *src, size_t bytes, uint64_t *
                                     uint32_t *sub);
 
 /*
- * Compares `a` and `b` like memcmp(), over the shorter length. Returns 0 if one is a prefix of the
- * other.
+ * Compares `a` and `b` like memcmp(), up to the length of the shorter string. Returns 0 if either
+ * string is a prefix of the other.
  */
 int rocks_layout_compare(const uint8_t *a, size_t a_bytes, const uint8_t *b, size_t b_bytes);
 

@@ -14,8 +14,11 @@
 #include "storaged/log/store.h"
 
 struct rocks_log_options {
-    const char *directory; /* Created if missing. The parent directory must exist. */
-    /* Maximum size of one batch. A batch should be large enough for several requests. */
+    /* Database directory, which is created if missing. Its parent directory must exist. */
+    const char *directory;
+    /*
+     * Maximum size of one write batch. A batch should be large enough for several client requests.
+     */
     size_t batch_bytes;
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;

@@ -14,8 +14,8 @@
 #include "common/file.h"
 
 /*
- * Returns true if the overlay needs a link to this file, that is, if it is an SST file or a file
- * that lists the SST files. RocksDB recreates all other files.
+ * Returns true if the read-only overlay needs a link to the named file. Links are needed for SST
+ * files and for the files that list the SST files. RocksDB recreates all other files.
  */
 static bool is_needed(const char *name)
 {

@@ -15,15 +15,18 @@
 #include "storaged/rocks/state_dir.h"
 
 /*
- * Number of write buffers that the reserve must hold: two for each of the two large column
- * families.
+ * Number of write buffers that must fit into the disk space reserve: two for each of the two large
+ * column families.
  */
 #define RESERVE_BUFFERS 4
 
-/* The reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
+/* The disk space reserve is limited to 1/RESERVE_DISK_SHARE of the disk's size. */
 #define RESERVE_DISK_SHARE 8
 
-/* Returns wanted_bytes, reduced if the disk is small. `directory` does not need to exist yet. */
+/*
+ * Returns the disk space reserve to use for `directory`: wanted_bytes, or less if the disk is
+ * small. The directory does not need to exist yet.
+ */
 static uint64_t reserve_for(const char *directory, uint64_t wanted_bytes)
 {
     char path[PATH_MAX];
@@ -55,7 +58,10 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     }
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
-    /* Report MS_EIO, because a torn write can be repaired once the disk is writable again. */
+    /*
+     * The log cannot be opened on a read-only disk if it ends with a torn write. Report that case
+     * as MS_EIO, because the torn write can be repaired once the disk is writable again.
+     */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }
 
@@ -106,8 +112,8 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
 }
 
 /*
- * Adds a counter's increase to its metric. A counter that has decreased belongs to a new engine and
- * has restarted from 0.
+ * Adds the increase of a counter since the last update to the corresponding metric. A counter that
+ * has decreased belongs to a new engine and has restarted from 0.
  */
 static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64_t now,
                        uint64_t *reported)

@@ -17,7 +17,8 @@ struct rocks_state_dir {
 
 static void rocks_state_dir_close(struct state_dir *base, bool stopped)
 {
-    (void)stopped; /* The files are always kept for the next startup. */
+    /* `stopped` is ignored, because the database files are always kept for the next startup. */
+    (void)stopped;
     (void)close(base->dir_fd);
     free(base);
 }

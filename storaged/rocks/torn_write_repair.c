@@ -120,7 +120,10 @@ static bool begins_in_block(const struct log_bytes *log, size_t at)
     return false;
 }
 
-/* Returns true if any of the consecutive valid records starting at `at` begins a write. */
+/*
+ * Walks the consecutive valid records that start at offset `at`. Returns true if any of those
+ * records is the first record of a write.
+ */
 static bool begins_from(const struct log_bytes *log, size_t at)
 {
     size_t end;
@@ -155,9 +158,10 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * Search for a later write. Records are aligned again at each block boundary. Within the
-     * current block, try every offset, because the invalid record's length field may be wrong.
-     * Crafted client data could make a torn write look like corruption, but never the reverse.
+     * Search for a write that starts after the invalid record. Each later block starts with a
+     * record, so its records are easy to find. Within the current block, try every offset, because
+     * the invalid record's length field may be wrong. Crafted client data could make a torn write
+     * look like corruption, but never the reverse.
      */
     if (begins_in_block(&log, torn)) {
         return false;
@@ -173,7 +177,10 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* Stores the name of the non-empty log file with the highest number, or "" if there is none. */
+/*
+ * Stores in `name` the name of the non-empty RocksDB log file with the highest number, or "" if
+ * there is no such file.
+ */
 static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
     struct ms_dir dir = ms_dir_open(dir_fd, ".");
@@ -195,7 +202,10 @@ static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
     return ms_dir_close(&dir, MS_OK, "of the database", err);
 }
 
-/* Stores the MANIFEST name found in the CURRENT file, or "" if there is no valid name. */
+/*
+ * Stores in `name` the MANIFEST file name found in RocksDB's CURRENT file, or "" if there is no
+ * valid name.
+ */
 static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
     int fd = ms_file_open(dir_fd, CURRENT_NAME, O_RDONLY | O_NOFOLLOW);
@@ -219,7 +229,10 @@ static int current_manifest(int dir_fd, char name[NAME_BYTES], struct ms_err *er
     return MS_OK;
 }
 
-/* Selects the torn write rule, and whether a torn write is truncated or only detected. */
+/*
+ * Options for repairing a file: the rule for recognizing a torn write, and whether a torn write is
+ * truncated or only detected.
+ */
 struct repair_options {
     enum rocks_torn_write_rule rule;
     bool detect_only;

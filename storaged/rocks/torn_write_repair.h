@@ -14,21 +14,25 @@
 
 #include "common/err.h"
 
-/* Specifies how many writes the interrupted sync may have covered. */
+/* Specifies how many writes a sync may have covered when a power failure interrupted that sync. */
 enum rocks_torn_write_rule {
     /*
-     * The sync covered one write. An invalid record followed by the start of another write is
-     * corruption.
+     * The interrupted sync covered only one write. An invalid record followed by the start of
+     * another write is therefore corruption.
      */
     ROCKS_TORN_WRITE_SINGLE,
     /*
-     * The sync may have covered several writes. The file is truncated at the first invalid record.
-     * The caller must be able to detect that the database has reverted to an older state.
+     * The interrupted sync may have covered several writes. The file is truncated at the first
+     * invalid record. The caller must be able to detect that the database has reverted to an older
+     * state.
      */
     ROCKS_TORN_WRITE_MULTIPLE,
 };
 
-/* Maximum number of bytes that ROCKS_TORN_WRITE_MULTIPLE truncates. */
+/*
+ * Maximum number of bytes that may be truncated from a file under the ROCKS_TORN_WRITE_MULTIPLE
+ * rule.
+ */
 #define ROCKS_TORN_WRITE_BYTES_MAX (64u << 10)
 
 /*

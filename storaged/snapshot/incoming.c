@@ -16,20 +16,23 @@
 /*
  * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
  * final SNAP_PROGRESS is sent or the transfer is canceled. A canceled receiver thread exits
- * asynchronously and can outlive its transfer. The next receiver starts only after that thread has
- * exited, because both could write to the same file.
+ * asynchronously and can outlive its transfer. The next receiver thread starts only after that
+ * thread has exited, because both threads could write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
     int event_fd;
-    struct snapshot_receiver *receiver; /* NULL if no receiver is running. */
+    struct snapshot_receiver *receiver; /* NULL if no receiver thread is running. */
     bool canceling;                     /* The receiver was canceled and has not exited yet. */
     bool active;
     struct ms_snap_receive transfer;
     bool begun;
-    uint64_t next_offset; /* Snapshot offset expected in the next SNAP_WRITE. */
+    uint64_t next_offset; /* Offset in the snapshot that the next SNAP_WRITE message must have. */
     bool due;
-    struct ms_snap_progress progress; /* The pending or most recently sent SNAP_PROGRESS. */
+    /*
+     * The SNAP_PROGRESS message that is waiting to be sent, or else the most recently sent message.
+     */
+    struct ms_snap_progress progress;
 };
 
 int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
@@ -159,7 +162,8 @@ void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_
 
     if (!in->active || message->transfer != in->transfer.transfer || in->progress.status != MS_OK ||
         in->progress.complete != 0) {
-        return; /* raftd sent this data before it learned that the transfer had ended. */
+        /* Ignore the data. raftd sent it before learning that the snapshot transfer had ended. */
+        return;
     }
     if (!in->begun || in->receiver == NULL || message->offset != in->next_offset ||
         len_bytes > in->transfer.size_bytes - in->next_offset) {

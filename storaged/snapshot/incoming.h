@@ -17,7 +17,10 @@
 
 struct snapshot_incoming;
 
-/* Creates the handler. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
+/*
+ * Creates the handler for incoming snapshots. The `files` argument is borrowed. Fails with
+ * MS_ENOMEM or MS_EIO.
+ */
 int snapshot_incoming_create(struct received_files *files, struct snapshot_incoming **out,
                              struct ms_err *err);
 
@@ -46,8 +49,9 @@ void snapshot_incoming_collect(struct snapshot_incoming *in);
 void snapshot_incoming_receive(struct snapshot_incoming *in, const struct ms_snap_receive *message);
 
 /*
- * Handles SNAP_WRITE: copies the data to the receiver. An unexpected offset or length fails the
- * transfer, which is reported in SNAP_PROGRESS. Data for an inactive transfer is ignored.
+ * Handles SNAP_WRITE: copies the data to the receiver thread. If the offset or length is
+ * unexpected, the transfer fails and the failure is reported in SNAP_PROGRESS. Data for an inactive
+ * transfer is ignored.
  */
 void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_write *message,
                              const uint8_t *data, size_t len_bytes);

@@ -20,7 +20,7 @@ struct suffix_writer {
     const struct engine_sink *sink;
     uint64_t created_ms;
     raft_index next;
-    uint8_t *value; /* Growable buffer for the current record's value. */
+    uint8_t *value; /* Growable buffer for the value of the backup record that is being written. */
     size_t capacity;
     int status;
     struct ms_err *err;

@@ -2,15 +2,16 @@
  * The log suffix of a backup: the log entries after the applied index, stored with the state.
  *
  * A node without a leader cannot learn which of its last entries are committed, so it does not
- * apply them. Any of those entries may have been acknowledged to a client. A backup of such a node
- * therefore stores them, in log order, as records that precede all other records:
+ * apply those entries. Any of those entries may have been acknowledged to a client. A backup of
+ * such a node therefore stores those entries, in log order, as records that precede all other
+ * records:
  *
  *   name   0 1 ENGINE_RECORD_LOG_SUFFIX, 1 8 index, big-endian
  *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
  *
  * Membership changes and the first entry of each term are stored without data, because they are
- * meaningless to a restored cluster. These records never exist in an engine. A restore applies them
- * instead (offline/replay.h).
+ * meaningless to a restored cluster. These records never exist in an engine. Instead, a restore
+ * applies the entries in these records (offline/replay.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H

@@ -1,5 +1,5 @@
 /*
- * Session table for snapshots that raftd is sending to followers.
+ * Tracks the snapshots that raftd is sending to followers. Each transfer is one session in a table.
  */
 #include "storaged/snapshot/outgoing.h"
 
@@ -17,7 +17,7 @@
 
 enum session_state {
     SESSION_FREE = 0,
-    SESSION_WAITING, /* Waiting for a snapshot to be created. */
+    SESSION_WAITING, /* The session is waiting for a snapshot to be created. */
     /* The session was rejected. It is freed after SNAP_OPENED has reported the error. */
     SESSION_REJECTED,
     SESSION_OPEN,
@@ -116,7 +116,10 @@ static struct session *find_free(struct snapshot_outgoing *out)
 
 /* ---- corrupt snapshots ---- */
 
-/* Quarantines a corrupt snapshot, and marks all sessions that are reading it as failed. */
+/*
+ * Quarantines a corrupt snapshot (renames it to NAME.corrupt), and marks all sessions that are
+ * reading that snapshot as failed.
+ */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
                                 const struct ms_err *why)
 {
@@ -170,7 +173,11 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
         return false;
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
-        return true; /* The caller will get the same error when it opens the file, and report it. */
+        /*
+         * The file cannot be opened. Return true anyway: the caller gets the same error when
+         * opening the file, and reports that error.
+         */
+        return true;
     }
     snapshot_reverify_start(out->reverify, file, fd);
     (void)close(fd);
@@ -216,7 +223,7 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
         rc = snapshot_files_read(out->files, &newest, &fd, &err);
     }
     if (rc == MS_ECORRUPT || rc == MS_ENOENT) {
-        /* The session waits for the replacement snapshot. */
+        /* The session keeps waiting until a new snapshot replaces the corrupt snapshot. */
         quarantine_snapshot(out, &newest, &err);
         return;
     }
@@ -419,7 +426,8 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
             rc = ms_link_begin(link, MS_IPC_SNAP_DATA, 0, &body, &payload);
         } else {
             (void)posix_fadvise(session->fd, (off_t)(message->offset + len_bytes), READ_AHEAD_BYTES,
-                                POSIX_FADV_WILLNEED); /* Only a hint, so errors are ignored. */
+                                /* posix_fadvise() is only a hint, so its errors are ignored. */
+                                POSIX_FADV_WILLNEED);
         }
     }
     if (rc == MS_OK) {

@@ -1,10 +1,11 @@
 /*
  * Serves snapshot files to raftd, which sends them to followers.
  *
- * Each session keeps its snapshot file open, so the data stays readable even if the file is
- * removed. Chunks are read directly into the IPC ring, on the owner thread. They usually come from
- * the page cache, because they were written recently or read ahead. A read that does wait for the
- * disk does not delay commits, because the log has its own thread.
+ * Each transfer to a follower is a session. A session keeps its snapshot file open, so the data
+ * stays readable even if the file is removed. Chunks are read directly into the IPC ring, on the
+ * owner thread. The chunks usually come from the page cache, because they were written recently or
+ * read ahead. A read that does wait for the disk does not delay Raft commits, because the log has
+ * its own thread.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
@@ -22,7 +23,10 @@ struct snapshot_outgoing;
 /* Maximum number of concurrent sessions, including those waiting for a snapshot to be created. */
 #define SNAPSHOT_OUTGOING_SESSIONS_MAX 16
 
-/* Creates the session table. files is borrowed. Fails with MS_ENOMEM or MS_EIO. */
+/*
+ * Creates the table of outgoing snapshot transfers (sessions). The `files` argument is borrowed.
+ * Fails with MS_ENOMEM or MS_EIO.
+ */
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
                              struct ms_err *err);
 
@@ -53,7 +57,8 @@ void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap
 void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
                                 const struct ms_snap_reverify *message);
 /*
- * Collects the result of a background verification, and quarantines the snapshot if it is corrupt.
+ * Collects the result of verifying a snapshot in the background. If the snapshot is corrupt, it is
+ * quarantined (renamed to NAME.corrupt).
  */
 void snapshot_outgoing_collect(struct snapshot_outgoing *out);
 /*
@@ -74,14 +79,14 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
                            struct ms_link *link);
 
 /*
- * Returns true if sessions are waiting for a snapshot. The caller should create one whose index is
- * at least *min_index.
+ * Returns true if sessions are waiting for a snapshot. The caller should then create a snapshot
+ * whose index is at least *min_index.
  */
 bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_index *min_index);
 
 /*
- * Opens the newly created snapshot for every waiting session for which the snapshot is recent
- * enough.
+ * Call this after a snapshot was created. Each waiting session opens the new snapshot if its index
+ * is high enough for that session.
  */
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 

@@ -26,7 +26,9 @@ struct snapshot_input {
     const char *name; /* Name of the input, used in error messages. */
 };
 
-/* Creates a reader. *input is copied, but the objects it points to are borrowed. */
+/*
+ * Creates a snapshot reader. *input is copied, but the objects that *input points to are borrowed.
+ */
 int snapshot_reader_create(const struct snapshot_input *input, struct snapshot_reader **out,
                            struct ms_err *err);
 

@@ -88,8 +88,9 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
 }
 
 /*
- * Returns true if the request was completed or failed. Sets *needs_snapshot if the request needs a
- * new snapshot that can be created now.
+ * Tries to complete a snapshot request. Returns true if the request has ended, whether with success
+ * or with an error. Sets *needs_snapshot if the request needs a new snapshot that can be created
+ * now.
  */
 static bool try_complete(const struct snapshot_requests *requests,
                          const struct snapshot_request *req, const struct snapshot_files *files,
@@ -99,7 +100,11 @@ static bool try_complete(const struct snapshot_requests *requests,
     struct ms_err err;
 
     if (req->with_log) {
-        return false; /* Regular snapshot files do not contain the log suffix. */
+        /*
+         * This request needs the log entries after the applied index, and regular snapshot files do
+         * not contain those entries.
+         */
+        return false;
     }
     if (newest->index > 0 && newest->index >= req->min_index) {
         respond(requests, req, files, newest);

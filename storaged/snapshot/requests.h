@@ -35,8 +35,12 @@ struct snapshot_request {
     uint64_t id;
     raft_index min_index;
     uint64_t deadline_ns;
-    bool with_log; /* The request needs a backup that includes the log suffix. */
-    bool begun;    /* The backup for this request is being written. */
+    /*
+     * True if the request needs a backup that also includes the log entries after the applied index
+     * (the log suffix).
+     */
+    bool with_log;
+    bool begun; /* The backup for this request is being written. */
 };
 
 struct snapshot_requests {
@@ -57,16 +61,17 @@ void snapshot_requests_init(struct snapshot_requests *requests,
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
- * Queues a request, or fails it immediately if the queue is full. The request's minimum index is
- * raised to `applied`, which is the current applied index.
+ * Queues a snapshot request, or fails the request immediately if the queue is full. `applied` is
+ * the current applied index. If the request's minimum index is lower, it is raised to `applied`.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                            const struct ms_control_take_snapshot *req, raft_index applied);
 
 /*
- * Completes the requests that the newest snapshot satisfies (newest->index is 0 if there is no
- * snapshot). Fails requests whose deadline passed before their index was applied. Returns true if a
- * new snapshot should be created now for the remaining requests.
+ * Completes the requests that the newest snapshot satisfies. newest->index is 0 if there is no
+ * snapshot. A request fails if its deadline has passed before the applied index reached the
+ * request's minimum index. Returns true if a new snapshot should be created now for the remaining
+ * requests.
  */
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
                            const struct snapshot_file *newest, raft_index applied,

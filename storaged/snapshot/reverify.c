@@ -106,8 +106,8 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
         return;
     }
     /*
-     * The duplicate shares its file position with fd. That is safe because all other readers use
-     * explicit offsets.
+     * The duplicated descriptor shares its file position with fd. That is safe because all other
+     * readers of the file use explicit offsets.
      */
     reverify->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     if (reverify->fd < 0 || lseek(reverify->fd, 0, SEEK_SET) != 0) {

@@ -27,8 +27,8 @@ uint64_t snapshot_padded_bytes(uint64_t size_bytes)
 }
 
 /*
- * Follows the chunk headers and returns the offset of the zero padding, or 0 if there is no
- * padding.
+ * Walks from one chunk header to the next and returns the offset of the zero padding after the last
+ * chunk. Returns 0 if there is no padding.
  */
 static uint64_t find_padding(int fd)
 {

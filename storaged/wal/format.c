@@ -235,7 +235,10 @@ static int wal_decode_entry(const uint8_t *body, size_t body_bytes, struct log_e
 static int wal_decode_body(uint32_t type, const uint8_t *body, size_t body_bytes,
                            struct wal_record *out)
 {
-    /* `type` was read from disk and may have any value. Unknown types reach the final return. */
+    /*
+     * `type` was read from disk and may have any value. An unknown type matches no case and reaches
+     * the return statement at the end of the function.
+     */
     switch (type) {
     case WAL_RECORD_CHECKPOINT:
         return wal_decode_checkpoint(body, body_bytes, &out->checkpoint);

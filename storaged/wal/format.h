@@ -57,7 +57,11 @@ struct wal_header {
     uint64_t sequence;
     uint64_t salt;
     uint64_t size_bytes;
-    bool recycled; /* The file was reused, so stale data may follow the last batch. */
+    /*
+     * True if the file was reused from an older segment, so that stale data may follow the last
+     * batch.
+     */
+    bool recycled;
 };
 
 enum wal_record_type {
@@ -82,7 +86,7 @@ struct wal_segment_checkpoint {
 };
 #define WAL_CHECKPOINT_BYTES 104u
 
-/* A decoded record. Its pointers refer to the batch's payload. */
+/* A decoded WAL record. Its pointers refer to the payload of the batch that contains the record. */
 struct wal_record {
     enum wal_record_type type;
     union {
@@ -150,9 +154,9 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
                         uint64_t number);
 
 /*
- * Returns true if the WAL_BATCH_HEADER_BYTES at `start` are a plausible batch header for this
- * segment, and stores the batch's number and length (header plus payload). The caller must still
- * verify the checksum with wal_batch_valid().
+ * Returns true if the first WAL_BATCH_HEADER_BYTES bytes at `start` are a plausible batch header
+ * for this segment. In that case, stores the batch's number and length (header plus payload). The
+ * caller must still verify the checksum with wal_batch_valid().
  */
 bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint64_t *number,
                     size_t *len_bytes);

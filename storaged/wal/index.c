@@ -1,5 +1,6 @@
 /*
- * The rules by which records change the log state, and the per-segment index.
+ * Implements the rules by which WAL records change the log state, and the in-memory index of each
+ * segment.
  */
 #include "storaged/wal/index.h"
 
@@ -206,8 +207,8 @@ bool wal_index_find(const struct wal_index *segment_index, raft_index index, uin
 }
 
 /*
- * Returns the lowest entry index in the batches after `block`, or UINT64_MAX if those batches have
- * no entries.
+ * Returns the lowest entry index in the batches that start after block number `block` of the
+ * segment. Returns UINT64_MAX if those batches have no entries.
  */
 static raft_index lowest_after(const struct wal_index *directory, uint32_t block)
 {
@@ -224,8 +225,8 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * Batches dropped from the segment index can be ignored. Each was replaced by a later batch
-     * that starts at the same or a lower log index.
+     * Batches dropped from the segment index can be ignored. Each such batch was replaced by a
+     * later batch that starts at the same or a lower log index.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

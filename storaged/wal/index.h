@@ -33,14 +33,18 @@ struct wal_conf_location {
 /*
  * In-memory index of the batches in one segment. A batch is dropped from the index when later
  * batches replace all its entries, so `locations` is strictly ascending in both `lowest` and
- * `block`. To find an entry of this segment, use the last location whose `lowest` is not greater
- * than the entry's index.
+ * `block`. To find an entry of this segment, use the last location whose `lowest` field (its lowest
+ * entry index) is not greater than the entry's index.
  */
 struct wal_index {
     struct wal_batch_location *locations;
     size_t location_count;
     size_t location_capacity;
-    struct wal_conf_location *confs; /* Locations of configurations, in the order written. */
+    /*
+     * Locations of the segment's cluster configuration records, in the order in which they were
+     * written.
+     */
+    struct wal_conf_location *confs;
     size_t conf_count;
     size_t conf_capacity;
 };
@@ -78,12 +82,15 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
                     struct wal_summary *summary, struct ms_err *err);
 
 /*
- * Allocates space for one more batch, so that the next wal_index_add() cannot fail. Returns MS_OK
- * or MS_ENOMEM.
+ * Allocates space in the segment index for one more batch, so that the next wal_index_add() cannot
+ * fail. Returns MS_OK or MS_ENOMEM.
  */
 int wal_index_reserve(struct wal_index *segment_index, struct ms_err *err);
 
-/* Adds the batch at byte `offset` to the index. Call wal_index_reserve() first. */
+/*
+ * Adds the batch at byte `offset` of the segment to the segment index. Call wal_index_reserve()
+ * first.
+ */
 void wal_index_add(struct wal_index *segment_index, const struct wal_summary *summary,
                    uint64_t offset);
 
@@ -98,8 +105,9 @@ bool wal_index_find(const struct wal_index *segment_index, raft_index index, uin
 
 /*
  * Finds the configuration with the highest index in [low, high], and stores its index and the
- * offset of its batch. If several have the same index, the last one written is used. A
- * configuration is ignored if its entry was later overwritten. Returns false if there is no match.
+ * offset of its batch. If several configurations have the same index, the most recently written
+ * configuration is used. A configuration is ignored if its entry was later overwritten. Returns
+ * false if there is no match.
  */
 bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
                          raft_index *index, uint64_t *offset);

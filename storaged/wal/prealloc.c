@@ -39,7 +39,8 @@ struct wal_prealloc {
     uint64_t release_end;   /* Segments below this sequence number are no longer needed. */
     uint64_t no_reuse_end;  /* Segments below this sequence number must not be recycled. */
     uint64_t reserve_bytes; /* Free disk space to leave for other files. */
-    struct ms_err failure;  /* Result of the last iteration. The status is MS_OK on success. */
+    /* Result of the preallocation thread's last loop iteration. The status is MS_OK on success. */
+    struct ms_err failure;
     bool stop;
 
     /* The remaining fields are private to the preallocation thread. */
@@ -50,8 +51,8 @@ struct wal_prealloc {
 };
 
 /*
- * Returns true if the file has the current segment size. The size changes when the request size
- * limit changes.
+ * Returns true if the file has the current segment size. The segment size changes when the request
+ * size limit changes.
  */
 static bool prealloc_size_fits(const struct wal_prealloc *prealloc, const char *name)
 {
@@ -72,8 +73,8 @@ static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
 }
 
 /*
- * Retires the segments [oldest, end) in ascending order, so that the remaining segments never have
- * a gap.
+ * Retires (renames for recycling, or deletes) the segments with sequence numbers in [oldest, end).
+ * The segments are retired in ascending order, so that the remaining segments never have a gap.
  */
 static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 {
@@ -81,7 +82,10 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
         char name[WAL_NAME_BYTES];
 
         if (wal_segment_retire(&prealloc->disk, prealloc->oldest, name, NULL) != MS_OK) {
-            /* The segment is already gone, or it will be retired at the next startup. */
+            /*
+             * The rename failed. Either the segment no longer exists, or the next startup will
+             * retire the segment.
+             */
             continue;
         }
         if (prealloc->retired_count < WAL_PREALLOC_RETIRED_MAX &&
@@ -93,7 +97,10 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
     }
 }
 
-/* Switches to a new segment size and deletes the retired files, which have the old size. */
+/*
+ * Switches to a new segment size and deletes the files that were kept for recycling, because those
+ * files have the old size.
+ */
 static void prealloc_change_size(struct wal_prealloc *prealloc, uint64_t segment_bytes)
 {
     if (prealloc->disk.segment_bytes != segment_bytes) {
@@ -104,20 +111,27 @@ static void prealloc_change_size(struct wal_prealloc *prealloc, uint64_t segment
     }
 }
 
-/* The work for one iteration, copied from the shared state under the lock. */
+/*
+ * The work for one loop iteration of the preallocation thread, copied from the shared state under
+ * the lock.
+ */
 struct prealloc_task {
     uint64_t release_end;
     uint64_t reserve_bytes;
     uint64_t sequence;
     uint64_t segment_bytes;
     bool needs_segment; /* True if a segment must be created. */
-    bool was_low;       /* True if the previous iteration failed, usually for lack of disk space. */
+    /*
+     * True if the preallocation thread's previous iteration failed, usually for lack of disk space.
+     */
+    bool was_low;
 };
 
 /*
- * Checks that the disk space reserve is free, and will still be free after creating a segment if
- * the task needs one. Deletes retired files to free space, but keeps one file for recycling if a
- * segment is needed. Returns MS_ENOSPC if free space is insufficient.
+ * Checks that the disk space reserved for other files is free. If the task needs a new segment,
+ * that space must still be free after the segment is created. To free space, deletes the files that
+ * were kept for recycling, except for one file if a segment is needed. Returns MS_ENOSPC if free
+ * space is insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)
@@ -126,7 +140,8 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     uint64_t min_free = task->reserve_bytes;
 
     if (task->reserve_bytes == WAL_PREALLOC_RESERVE_ALL) {
-        return MS_OK; /* The first segment is always required. */
+        /* The log's first segment is always required, so it may use the reserved disk space. */
+        return MS_OK;
     }
     if (task->needs_segment && prealloc->retired_count == 0) {
         min_free += prealloc->disk.segment_bytes;
@@ -161,7 +176,8 @@ static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t seque
     int rc = wal_segment_create(&prealloc->disk, sequence, retired, &header, err);
 
     if (retired != NULL) {
-        prealloc->retired_count--; /* The retired file was either recycled or deleted. */
+        /* The file that was kept for recycling has now been either reused or deleted. */
+        prealloc->retired_count--;
     }
     if (rc == MS_OK) {
         (void)pthread_mutex_lock(&prealloc->lock);
@@ -173,7 +189,10 @@ static int prealloc_create_segment(struct wal_prealloc *prealloc, uint64_t seque
     return rc;
 }
 
-/* Publishes the result of an iteration, which determines the disk space level. */
+/*
+ * Makes the result of the preallocation thread's last iteration visible to other threads. That
+ * result determines the disk space level returned by wal_prealloc_space().
+ */
 static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct ms_err *failure)
 {
     (void)pthread_mutex_lock(&prealloc->lock);
@@ -184,8 +203,8 @@ static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct 
 }
 
 /*
- * Waits for a state change, or at most WAL_PREALLOC_RETRY_MS if the last attempt failed. The caller
- * must hold the lock.
+ * Waits until the shared preallocation state changes. If the last attempt to prepare a segment
+ * failed, waits at most WAL_PREALLOC_RETRY_MS. The caller must hold the lock.
  */
 static void prealloc_wait(struct wal_prealloc *prealloc, bool failed)
 {
@@ -221,7 +240,10 @@ static struct prealloc_task prealloc_next_task(const struct wal_prealloc *preall
     };
 }
 
-/* Runs one iteration without holding the lock. Publishes and returns the result. */
+/*
+ * Runs one iteration of the preallocation thread without holding the lock. Makes the result visible
+ * to other threads and returns that result.
+ */
 static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_task *task)
 {
     struct ms_err err = {.status = MS_OK};
@@ -237,7 +259,8 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
         (void)prealloc_create_segment(prealloc, task->sequence, NULL);
     }
     if (rc == MS_OK) {
-        err.status = MS_OK; /* Ignore any error left by an unusable retired file. */
+        /* Ignore any error that was caused by a file that could not be recycled. */
+        err.status = MS_OK;
     }
     prealloc_publish_status(prealloc, &err);
     return rc;

@@ -18,13 +18,16 @@
 struct wal_prealloc;
 
 /*
- * Number of segments to keep ready. They absorb the writes that are in flight when the disk fills
- * up.
+ * Number of preallocated segments to keep ready. These segments hold the writes that are in flight
+ * when the disk fills up.
  */
 #define WAL_PREALLOC_READY 2
 /* Maximum number of unused segments from a previous run that are kept at startup. */
 #define WAL_PREALLOC_READY_MAX 8
-/* Maximum number of retired files kept for recycling. Additional files are deleted. */
+/*
+ * Maximum number of obsolete segment files that are kept for recycling. Additional files are
+ * deleted.
+ */
 #define WAL_PREALLOC_RETIRED_MAX 16
 /* Interval between attempts to prepare a segment while the disk is full. */
 #define WAL_PREALLOC_RETRY_MS 500
@@ -34,12 +37,13 @@ struct wal_prealloc_options {
     uint64_t next_sequence; /* Sequence number of the first segment to create. */
     uint64_t oldest;        /* Lowest sequence number of any segment on disk. */
     /*
-     * Unused segments found at startup, in ascending order and below next_sequence. The array is
-     * copied.
+     * Unused segments found at startup. Their sequence numbers are ascending and below
+     * next_sequence. The array is copied.
      */
     const struct wal_header *ready;
-    size_t ready_count;     /* At most WAL_PREALLOC_READY_MAX. */
-    uint64_t reserve_bytes; /* See wal_prealloc_reserve(). */
+    size_t ready_count; /* Number of elements in `ready`, at most WAL_PREALLOC_READY_MAX. */
+    /* Free disk space to leave for other files. See wal_prealloc_reserve(). */
+    uint64_t reserve_bytes;
 };
 
 /*
@@ -79,8 +83,8 @@ void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes);
 void wal_prealloc_release(struct wal_prealloc *prealloc, uint64_t sequence);
 
 /*
- * Prevents the segments below `sequence` from being recycled, because they may contain bad sectors.
- * They are deleted when released.
+ * Prevents the segments with a sequence number below `sequence` from being recycled, because their
+ * files may contain bad sectors. These segments are deleted when they are released.
  */
 void wal_prealloc_forbid_reuse(struct wal_prealloc *prealloc, uint64_t sequence);
 
@@ -93,7 +97,10 @@ int wal_prealloc_event_fd(const struct wal_prealloc *prealloc);
 /* Clears the event on the descriptor returned by wal_prealloc_event_fd(). */
 void wal_prealloc_clear(struct wal_prealloc *prealloc);
 
-/* Returns the disk space level. See log_store_space(). */
+/*
+ * Returns whether the log has enough disk space, as an enum ms_log_space_level. See
+ * log_store_space().
+ */
 enum ms_log_space_level wal_prealloc_space(struct wal_prealloc *prealloc, struct ms_err *reason);
 
 /*

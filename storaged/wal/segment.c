@@ -117,8 +117,8 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         return DISK_IO_ERROR(err, "cannot create %s", name);
     }
     /*
-     * Make the earlier rename to the temporary name durable first. If a crash restored the old
-     * name, the new header would appear corrupt.
+     * Before writing the new header, make the recycled file's earlier rename to its temporary name
+     * durable. If a crash restored the old name, the new header would appear corrupt.
      */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", name);
@@ -146,7 +146,10 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         goto out;
     }
     name = final;
-    /* Sync the directory. Otherwise a crash could lose the name, and with it the whole segment. */
+    /*
+     * Sync the directory. Otherwise a crash could lose the directory entry, and the whole segment
+     * would be lost.
+     */
     if (disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", final);
         goto out;

@@ -2,7 +2,8 @@
  * Naming, creation and recycling of WAL segment files.
  *
  * A file receives its segment name only after its disk space is allocated and its header is
- * durable. Unfinished and retired files have the suffix ".tmp" and may be removed at startup.
+ * durable. Unfinished files and retired files (obsolete segments kept for recycling) have the
+ * suffix ".tmp" and may be removed at startup.
  */
 #ifndef METASTORE_STORAGED_WAL_SEGMENT_H
 #define METASTORE_STORAGED_WAL_SEGMENT_H
@@ -18,8 +19,9 @@
 
 /* The WAL directory and the settings for writing segments. The struct may be copied. */
 struct wal_disk {
-    const struct disk_io *io; /* Borrowed. Must outlive the WAL. */
-    int dir_fd;               /* Borrowed. */
+    /* The disk I/O functions. The struct is borrowed and must outlive the WAL. */
+    const struct disk_io *io;
+    int dir_fd; /* Borrowed. */
     struct disk_file_mode mode;
     uint64_t segment_bytes; /* Size of new segments. */
 };
@@ -41,9 +43,9 @@ bool wal_segment_name_parse(const char *name, uint64_t *sequence);
 bool wal_segment_is_temporary(const char *name);
 
 /*
- * Creates a segment by reusing the retired file `recycle`, or as a new zero-filled file if
- * `recycle` is NULL. On success, the file and its name are durable. On failure, no new file
- * remains. Returns MS_ENOSPC if the disk is full.
+ * Creates a segment by reusing the obsolete segment file named `recycle`. If `recycle` is NULL,
+ * creates a new zero-filled file instead. On success, the file and its name are durable. On
+ * failure, no new file remains. Returns MS_ENOSPC if the disk is full.
  */
 int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,
                        struct wal_header *out, struct ms_err *err);
@@ -67,8 +69,9 @@ int wal_segment_open_read(const struct wal_disk *disk, uint64_t sequence, int *o
                           struct ms_err *err);
 
 /*
- * Fills a segment with zeros from from_offset to the size in its header, which also extends a
- * truncated file. `fd` must be open for durable writes. Returns MS_ENOSPC or MS_EIO on failure.
+ * Fills a segment with zeros from from_offset up to the size recorded in the segment's header. This
+ * also extends a truncated file. `fd` must be open for durable writes. Returns MS_ENOSPC or MS_EIO
+ * on failure.
  */
 int wal_segment_zero_fill(const struct wal_disk *disk, int fd, const struct wal_header *header,
                           uint64_t from_offset, struct ms_err *err);

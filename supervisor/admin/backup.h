@@ -21,8 +21,8 @@
 #include "supervisor/admin/request.h"
 
 /*
- * Parses the arguments of `backup` into request. Returns MS_EINVAL, with a message for the client,
- * if they are invalid.
+ * Parses the arguments of the `backup` command into *request. If the arguments are invalid, returns
+ * MS_EINVAL with a message for the client.
  */
 int admin_backup_parse(const char *const *arguments, size_t count, struct admin_request *request,
                        struct ms_err *err);

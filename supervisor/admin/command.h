@@ -17,7 +17,10 @@
 struct admin_input {
     char bytes[ADMIN_LINE_BYTES_MAX + 1];
     size_t used;
-    /* Length of the most recently returned line. The next call discards these bytes. */
+    /*
+     * Length of the line most recently returned to the caller. These bytes are discarded the next
+     * time the buffer is used.
+     */
     size_t consumed;
 };
 
@@ -49,7 +52,8 @@ int admin_input_rest(struct admin_input *input, char **line, size_t *len_bytes);
 struct admin_command {
     bool json; /* True if --json was given. That option is not included in `words`. */
     size_t word_count;
-    const char *words[ADMIN_WORDS_MAX]; /* Pointers into the parsed line. */
+    /* The words of the command, as pointers into the parsed line. */
+    const char *words[ADMIN_WORDS_MAX];
 };
 
 /*

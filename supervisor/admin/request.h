@@ -25,7 +25,10 @@ struct admin_request {
     struct ms_control_member_request member;
     /* The following fields apply to backups. */
     bool local; /* If true, back up this node's data without contacting the leader. */
-    /* Absolute path, or "" to send the client a descriptor. */
+    /*
+     * Absolute path of the backup file to write, or "" to send the client a file descriptor
+     * instead.
+     */
     char backup_file[MS_CONFIG_PATH_BYTES];
 };
 

@@ -10,7 +10,8 @@ static char *join(const char *start, const char *text, const char *notices)
         0) {
         return NULL;
     }
-    for (char *at = response; at[2] != '\0'; at++) { /* Skip the two trailing newlines. */
+    /* Replace unprintable bytes, but leave the two trailing newlines unchanged. */
+    for (char *at = response; at[2] != '\0'; at++) {
         if (*at < ' ' || *at > '~') {
             *at = '?';
         }

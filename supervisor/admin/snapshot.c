@@ -19,7 +19,11 @@
 #include "supervisor/admin/private.h"
 
 struct backup_copy {
-    uv_work_t work; /* Must be first, because callbacks cast its address to the enclosing struct. */
+    /*
+     * Must be the first field, because libuv callbacks cast this field's address to the enclosing
+     * struct.
+     */
+    uv_work_t work;
     /* ThreadSanitizer annotation for passing the struct between threads. */
     struct ms_tsan_sync handoff;
     struct client *client; /* NULL after the client has disconnected. */
@@ -48,7 +52,9 @@ static void take_snapshot(struct client *client, raft_index min_index)
     }
     client->snapshot.stage = SNAPSHOT_TAKE;
     client->snapshot.request = message.request;
-    /* A snapshot has no time limit. The liveness check detects a hung storaged. */
+    /*
+     * Taking a snapshot has no time limit. The supervisor's liveness check detects a hung storaged.
+     */
     admin_set_deadline(client, 0);
 }
 
@@ -72,8 +78,8 @@ void admin_snapshot_begin(struct client *client)
     struct ms_err err = {0};
 
     /*
-     * Fail early if the file exists. Linking the finished file to its name also fails in that case,
-     * so no file is ever overwritten.
+     * Fail early if the backup file already exists. If the file appears later, giving the finished
+     * backup its final name fails too, so no file is ever overwritten.
      */
     if (client->request.backup_file[0] != '\0' &&
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
@@ -93,11 +99,12 @@ static void reject_without_leader(struct client *client)
 
 void admin_snapshot_expire(struct client *client)
 {
-    assert(client->snapshot.stage == SNAPSHOT_INDEX); /* The other stages have no deadline. */
+    /* Only the SNAPSHOT_INDEX stage of a backup has a deadline. */
+    assert(client->snapshot.stage == SNAPSHOT_INDEX);
     reject_without_leader(client);
 }
 
-/* Returns the client that is waiting for this request, or NULL if it has disconnected. */
+/* Returns the client that is waiting for this request, or NULL if that client has disconnected. */
 static struct client *find_client(const struct admin *admin, enum admin_snapshot_stage stage,
                                   uint64_t request)
 {
@@ -140,7 +147,9 @@ static void reply_error_to_all(struct admin *admin, enum admin_snapshot_stage st
     while (node != NULL) {
         struct client *client = MS_CONTAINER_OF(node, struct client, node);
 
-        /* Advance first, because a failed send closes the client. */
+        /*
+         * Move to the next client before replying, because a failed send closes the current client.
+         */
         node = ms_queue_next(&admin->clients, node);
         if (client->snapshot.stage == stage) {
             admin_reply_error(client, text);
@@ -229,7 +238,8 @@ static void on_copied(uv_work_t *work, int status)
     struct client *client = copy->client;
 
     ms_tsan_acquire(&copy->handoff);
-    (void)status; /* The work request is never canceled through libuv. */
+    /* `status` is unused, because this libuv work request is never canceled with uv_cancel(). */
+    (void)status;
     if (client != NULL && copy->status == MS_OK) {
         admin_reply(client, admin_backup_response(&client->request, &copy->taken));
     } else if (client != NULL) {

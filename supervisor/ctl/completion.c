@@ -1,6 +1,6 @@
 /*
  * Generates the bash completion script. The command and option tables become two associative
- * arrays, and one shell function uses them for both metastore and metastorectl.
+ * arrays, and one shell function uses those arrays for both metastore and metastorectl.
  */
 #include <stdio.h>
 #include <string.h>
@@ -38,7 +38,10 @@ static const char function[] =
     "}\n"
     "complete -o default -F _metastore metastore metastorectl\n";
 
-/* Prints the flags of the given options, then closes the quoted list and ends the line. */
+/*
+ * Prints the flags of the given options as part of the bash completion script, followed by the
+ * closing quote and a newline.
+ */
 static void print_flags(uint64_t options)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {

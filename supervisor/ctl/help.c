@@ -1,6 +1,6 @@
 /*
- * Prints the --help texts of both programs, and provides the helpers that the man page generator
- * shares with them.
+ * Prints the --help texts of both programs, and provides the helpers that the help code shares with
+ * the man page generator.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -13,8 +13,8 @@
 #include "supervisor/ctl/manual.h"
 
 #define LINE_WIDTH       80
-#define LEFT_WIDTH       34 /* columns before a description in metastorectl's help */
-#define NODE_HELP_INDENT 7  /* columns before a description in metastore's help */
+#define LEFT_WIDTH       34 /* column at which descriptions start in metastorectl's help */
+#define NODE_HELP_INDENT 7  /* column at which descriptions start in metastore's help */
 
 int ctl_manual_end(void)
 {
@@ -49,7 +49,7 @@ const struct option_row *ctl_manual_option(uint64_t options, enum option_id id)
 
 /* The state of a description that is being wrapped at LINE_WIDTH. */
 struct paragraph {
-    int indent; /* left margin; each word is printed with one more space before it */
+    int indent; /* left margin in columns; each word is also preceded by one space */
     int column; /* columns already printed on the current line */
 };
 

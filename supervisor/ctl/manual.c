@@ -11,7 +11,7 @@
 
 /*
  * Prints the first line of `text`, escaped for troff. The markup strings `before` and `after` are
- * printed around it without escaping.
+ * printed around that line without escaping.
  */
 static void print(const char *before, const char *text, const char *after)
 {

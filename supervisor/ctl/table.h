@@ -1,6 +1,6 @@
 /*
- * The table of metastorectl's commands. It drives command dispatch, help, the man page and
- * completion.
+ * The table of metastorectl's commands. Command dispatch, the help text, the man page and shell
+ * completion are all based on this table.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_TABLE_H
 #define METASTORE_SUPERVISOR_CTL_TABLE_H
@@ -14,8 +14,11 @@ struct ctl_command {
     const char *summary;
     /* Long help, or NULL. Each line ends in a newline, and examples are indented. */
     const char *details;
-    data_command_fn *run_data; /* Handler of a data command, or NULL. */
-    /* Handler of any other command. Returns the exit status. */
+    /* Handler if this is a data command (a command that uses the etcd API), and otherwise NULL. */
+    data_command_fn *run_data;
+    /*
+     * Handler if this is not a data command, that is, if run_data is NULL. Returns the exit status.
+     */
     int (*run)(const struct arguments *arguments);
 };
 
@@ -25,7 +28,10 @@ extern const struct ctl_command ctl_commands[];
 /* Returns the first row with the given name, or NULL. */
 const struct ctl_command *ctl_command_named(const char *name);
 
-/* Returns the next row if it has the same name as command, or NULL. */
+/*
+ * Returns the command table row after `command` if that row has the same command name. Returns NULL
+ * otherwise.
+ */
 const struct ctl_command *ctl_command_sibling(const struct ctl_command *command);
 
 #endif

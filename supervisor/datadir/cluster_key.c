@@ -11,7 +11,10 @@
 
 #define HEX_BYTES (2 * MS_CLUSTER_KEY_BYTES)
 
-/* Larger than the longest valid file, so that an oversized file is detected. */
+/*
+ * Buffer size for reading the cluster key file. The buffer is larger than the longest valid file,
+ * so that an oversized file is detected.
+ */
 #define FILE_BYTES_MAX (HEX_BYTES + 8)
 
 static int check_file(int fd, const char *path, struct ms_err *err)

@@ -13,8 +13,8 @@
  * Reads the cluster key from path. The file holds either MS_CLUSTER_KEY_BYTES raw bytes, or twice
  * as many hex digits with an optional trailing newline.
  *
- * The file must be a regular file that only its owner can access. If root owns the file, its group
- * may also read it, as with credentials provided by a service manager.
+ * The file must be a regular file that only its owner can access. If root owns the file, the file's
+ * group may also have read access, as with credentials provided by a service manager.
  *
  *   MS_ENOENT, MS_EIO  The file cannot be read.
  *   MS_EPERM           Other users have access to the file.

@@ -31,14 +31,14 @@
 #define FILE_MODE          0600
 
 /*
- * Time to wait for the lock holder to exit. A supervisor that was just killed may briefly still
- * appear to be running.
+ * Time to wait for the process that holds the data directory lock to exit. A supervisor that was
+ * just killed may briefly still appear to be running.
  */
 #define HOLDER_EXIT_MS 300
 
 /*
- * Time to wait for the workers of a dead supervisor. The kernel kills them, but a write in progress
- * completes first.
+ * Time to wait for the workers of a dead supervisor to exit. The kernel kills those workers, but
+ * any disk write in progress completes first.
  */
 #define ORPHANS_EXIT_S 5
 
@@ -106,10 +106,14 @@ static int make_with_parents(const char *node_dir, struct ms_err *err)
 
 static void on_alarm(int signo)
 {
-    (void)signo; /* The signal only serves to interrupt flock(). */
+    /* This handler does nothing, because the only purpose of the signal is to interrupt flock(). */
+    (void)signo;
 }
 
-/* Waits up to ORPHANS_EXIT_S for the workers of a dead supervisor to release the lock. */
+/*
+ * Waits up to ORPHANS_EXIT_S seconds for the workers of a dead supervisor to release the data
+ * directory lock.
+ */
 static int wait_for_lock(int fd)
 {
     const struct itimerval limit = {.it_value = {.tv_sec = ORPHANS_EXIT_S}};
@@ -402,7 +406,10 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     if (rc == MS_ENOENT) {
         return make_identity(datadir, config, err);
     }
-    /* The process that wrote the file may have died before it synced the directory. */
+    /*
+     * Sync the directory, because the process that wrote the identity file may have died before
+     * doing so.
+     */
     if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);
     }

@@ -1,5 +1,6 @@
 /*
- * The node's data directory, DIR/N: creates it, locks it, and checks that it belongs to this node.
+ * The node's data directory, DIR/N: this module creates and locks the directory, and checks that
+ * the directory belongs to this node.
  *
  * DIR/N/lock is locked with flock() as long as any process of the node is running. Workers inherit
  * the descriptor, so if the supervisor is killed, a new node cannot start while an old worker is
@@ -31,10 +32,17 @@
 #include "common/err.h"
 
 struct datadir {
-    int dir_fd;       /* Owned by this struct. */
-    int lock_fd;      /* Owned. The lock is released when the last duplicate is closed. */
-    uint64_t data_id; /* Never 0. */
-    bool was_used;    /* True if entries were ever applied. An empty log then means data loss. */
+    int dir_fd; /* Descriptor of the data directory, owned by this struct. */
+    /*
+     * Descriptor of the lock file, owned by this struct. The lock is released when the last
+     * duplicate of this descriptor is closed.
+     */
+    int lock_fd;
+    uint64_t data_id; /* Random id of the data directory. Never 0. */
+    /*
+     * True if this node has ever applied log entries. An empty log then means that data was lost.
+     */
+    bool was_used;
 };
 
 /*
@@ -59,8 +67,8 @@ struct datadir_info {
     int lock_fd;
     uint64_t id;
     uint64_t data_id;
-    uint32_t storage;  /* An enum ms_storage_kind. */
-    uint32_t raft_log; /* An enum ms_raft_log_kind. */
+    uint32_t storage;  /* The storage engine, as an enum ms_storage_kind value. */
+    uint32_t raft_log; /* The type of Raft log, as an enum ms_raft_log_kind value. */
     bool was_used;
 };
 

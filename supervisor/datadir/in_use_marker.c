@@ -36,7 +36,7 @@ static void on_written(uv_work_t *work, int status)
 {
     struct in_use_marker *marker = (struct in_use_marker *)work;
 
-    (void)status; /* The work request is never canceled. */
+    (void)status; /* `status` is unused, because this libuv work request is never canceled. */
     ms_tsan_acquire(&marker->handoff);
     marker->running = false;
     handle_result(marker);

@@ -1,8 +1,8 @@
 /*
  * In-use marker: records in the identity file that the data directory holds applied entries.
  *
- * Once the marker is set, an empty log means that data was lost. Before that, the log may
- * legitimately stay empty for a long time, because a joining node gets its first entry from the
+ * Once the marker is set, an empty log means that data was lost. Before the marker is set, the log
+ * may legitimately stay empty for a long time, because a joining node gets its first entry from the
  * leader.
  *
  * The fsync can be slow, so the marker is written in libuv's thread pool. The event loop meanwhile
@@ -24,16 +24,25 @@
  * fields belong to the pool thread.
  */
 struct in_use_marker {
-    uv_work_t work; /* Must be first, because callbacks cast its address to the enclosing struct. */
+    /*
+     * Must be the first field, because libuv callbacks cast this field's address to the enclosing
+     * struct.
+     */
+    uv_work_t work;
     uv_loop_t *loop;         /* Borrowed. */
     struct datadir *datadir; /* Borrowed. */
-    /* A private copy, because a reload may change the original during a write. */
+    /*
+     * A private copy of the configuration, because a reload may change the original while the
+     * marker is being written.
+     */
     struct ms_config config;
     /* ThreadSanitizer annotation for passing the struct between threads. */
     struct ms_tsan_sync handoff;
     bool running;
-    bool closing;        /* True once no new background write may start. */
-    bool failure_logged; /* True if the current failure has already been logged. */
+    /* True during shutdown, when no new background write of the marker may start. */
+    bool closing;
+    /* True if the current failure to write the marker has already been logged. */
+    bool failure_logged;
     int status;
     struct ms_err err;
 };
@@ -50,9 +59,9 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Waits for a background write to finish. Call this function at shutdown, after the event loop has
- * stopped. If `due` is true and the marker has not been written yet, writes the marker
- * synchronously and logs any failure.
+ * Waits for any background write of the in-use marker to finish. Call this function at shutdown,
+ * after the event loop has stopped. `due` is true if the node has applied entries. If `due` is true
+ * and the marker has not been written yet, writes the marker synchronously and logs any failure.
  */
 void in_use_marker_finish(struct in_use_marker *marker, bool due);
 

@@ -26,7 +26,7 @@ struct grpc_bytes {
     size_t len_bytes;
 };
 
-/* One gRPC call. It is freed automatically when its stream closes. */
+/* One gRPC call. The struct is freed automatically when the call's HTTP/2 stream closes. */
 struct grpc_call {
     const struct v3_call *kind;
     void (*on_response)(struct grpc_call *call, const void *response);
@@ -124,7 +124,7 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
 
 /*
  * nghttp2 callback that frees a finished call. Only a unary call may finish, and only after its
- * response.
+ * response has arrived.
  */
 static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {
@@ -201,7 +201,7 @@ static inline void grpc_send(struct grpc_call *call, const void *request)
     frame[0] = 0;
     ms_be_put_u32(frame + 1, (uint32_t)len_bytes);
     call->out.len_bytes -= capacity_bytes - len_bytes;
-    /* Fails harmlessly if the stream has not started yet. */
+    /* This call fails harmlessly if the HTTP/2 stream has not started yet. */
     (void)nghttp2_session_resume_data(call->session, call->id);
 }
 

@@ -1,7 +1,7 @@
 /*
  * Benchmarks watches and leases over gRPC. It works with any etcd-compatible server.
  *
- *   streams idle   PORT WATCHES STREAMS 0      Watches distinct keys until its input ends.
+ *   streams idle   PORT WATCHES STREAMS 0      Watches distinct keys until stdin ends.
  *   streams fanout PORT WATCHES RATE SECONDS   Watches one key, written RATE times per second.
  *   streams grant  PORT LEASES FIRST TTL       Grants leases with ids starting at FIRST.
  *   streams renew  PORT LEASES RATE SECONDS    Renews leases 1 to LEASES in rotation.
@@ -16,7 +16,7 @@
 #include "tests/bench/grpc_client.h"
 
 enum {
-    WATCHES_PER_STREAM = 10, /* Used in fanout mode. */
+    WATCHES_PER_STREAM = 10, /* Number of watches on each gRPC stream in fanout mode. */
     RENEWAL_STREAMS = 8,
     IN_FLIGHT_MAX = 1024,
     WRITES_AHEAD = 16, /* Maximum number of writes not yet delivered to all watches. */
@@ -66,8 +66,8 @@ static void on_watch(struct grpc_call *call, const void *message)
 }
 
 /*
- * Creates the watches on all connections except the first, which the writer uses. If one_key is
- * NULL, each watch gets its own key.
+ * Creates the watches on all connections except the first connection, which is used for writes. If
+ * one_key is NULL, each watch gets its own key.
  */
 static void create_watches(uint64_t per_stream, const char *one_key)
 {

@@ -79,7 +79,10 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
     } else if (strcmp(key, "read-only") == 0) {
         plan_read_only(world, &plan->options, value);
     } else if (strcmp(key, "content") == 0) {
-        /* The state machine's content never appears in the output, so it is ignored. */
+        /*
+         * The value of this option is ignored, because the state machine's content never appears in
+         * the script's output.
+         */
         plan->bootstrap = true;
     } else if (plan_flag(world, &plan->options, key, value)) {
         return;

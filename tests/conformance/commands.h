@@ -13,7 +13,10 @@
 #define COMMAND_ELECTION_TICKS  3
 #define COMMAND_HEARTBEAT_TICKS 1
 
-/* Parses the positional argument at zero-based position `at` as a number. */
+/*
+ * Parses a command's positional argument as a number. `at` is the zero-based position of the
+ * argument.
+ */
 bool command_number_at(struct world *world, const struct script_step *step, size_t at,
                        uint64_t *number);
 /* Returns the node whose id is the argument at position `at`. */

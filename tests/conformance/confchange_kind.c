@@ -16,7 +16,8 @@
 
 struct state {
     struct tracker tracker;
-    uint64_t steps; /* Number of steps so far, used as the last log index. */
+    /* Number of script steps run so far. This number is used as the last log index. */
+    uint64_t steps;
 };
 
 /* ---- changes as text ---- */

@@ -217,8 +217,8 @@ static void propose_conf_change(struct world *world, const struct script_step *s
 /* ---- work ---- */
 
 /*
- * Runs `work` on each named node. With several nodes, each node's output gets a header and is
- * indented.
+ * Runs the function `work` on each node named in the command's arguments. If there are several
+ * nodes, each node's output gets a header and is indented.
  */
 static void for_each(struct world *world, const struct script_step *step, const char *what,
                      void (*work)(struct world_node *))

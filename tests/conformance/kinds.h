@@ -1,5 +1,5 @@
 /*
- * The three kinds of conformance scripts: interaction, quorum and confchange. Each has its own
+ * The three kinds of conformance scripts: interaction, quorum and confchange. Each kind has its own
  * commands.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_KINDS_H
@@ -13,14 +13,21 @@
 struct raft_change; /* Defined in raftd/core/raft.h. */
 
 struct kind {
-    const char *name; /* Also the name of the directory that holds these scripts. */
-    /* NULL-terminated list of the commands that identify this kind. Empty for the default kind. */
+    /*
+     * Name of this kind of script, which is also the name of the directory that holds such scripts.
+     */
+    const char *name;
+    /*
+     * NULL-terminated list of the commands that identify a script as being of this kind. The list
+     * is empty for the default kind.
+     */
     const char *const *commands;
     void *(*create)(uint64_t seed);
     void (*destroy)(void *state);
     /*
-     * Runs one step and appends its output to `out`. If the step is invalid or the core fails
-     * unexpectedly, returns MS_EINVAL and writes a message to `error` (KIND_ERROR_BYTES).
+     * Runs one script step (a command with its input) and appends the output to `out`. If the step
+     * is invalid or the Raft core fails unexpectedly, returns MS_EINVAL and writes a message to
+     * `error`, a buffer of KIND_ERROR_BYTES.
      */
     int (*run)(void *state, const struct script_step *step, struct buffer *out, char *error);
 };
@@ -30,14 +37,14 @@ extern const struct kind kind_quorum;
 extern const struct kind kind_confchange;
 
 /*
- * Parses a decimal number. On failure, returns false and writes Go's error message to `error`
- * (KIND_ERROR_BYTES).
+ * Parses a decimal number. On failure, returns false and writes the message that Go would produce
+ * to `error`, a buffer of KIND_ERROR_BYTES.
  */
 bool kind_parse_number(const char *text, uint64_t *number, char *error);
 
 /*
- * Parses a list of changes such as "v1 l2 r3 u4", and stores their number in *count. On failure,
- * returns false and writes a message to `error` (KIND_ERROR_BYTES).
+ * Parses a list of configuration changes such as "v1 l2 r3 u4", and stores the number of changes in
+ * *count. On failure, returns false and writes a message to `error`, a buffer of KIND_ERROR_BYTES.
  */
 bool kind_parse_changes(const char *text, struct raft_change *changes, size_t max, size_t *count,
                         char *error);

@@ -2,8 +2,8 @@
  * raft-conformance PATH...: runs conformance scripts against the Raft core.
  *
  * Each path is a script or a directory of scripts. The exit status is 0 if all scripts pass, 1 if
- * any fails, and 2 for a usage error. MS_SEED seeds the election timeouts, and no script may depend
- * on its value.
+ * any fails, and 2 for a usage error. The environment variable MS_SEED seeds the election timeouts.
+ * No script may depend on the seed.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -13,11 +13,15 @@
 #include "raftd/core/tracker.h"
 #include "tests/conformance/kinds.h"
 
-/* The parsed arguments of one step. */
+/* The parsed arguments of one step of a quorum script. */
 struct query {
-    struct raft_ids incoming; /* Sorted by id. */
+    struct raft_ids incoming; /* The incoming voters, sorted by id. */
     struct raft_ids outgoing;
-    struct raft_ids order; /* Distinct ids in script order. values[i] belongs to order.ids[i]. */
+    /*
+     * The distinct voter ids, in the order in which the script lists them. values[i] belongs to
+     * order.ids[i].
+     */
+    struct raft_ids order;
     uint64_t values[RAFT_MEMBERS_MAX];
     bool known[RAFT_MEMBERS_MAX];
     size_t value_count;
@@ -157,7 +161,10 @@ static void print_table(const struct query *query, struct buffer *out)
     struct raft_ids all;
     int n;
 
-    /* The union cannot overflow, because query->order already holds the same ids. */
+    /*
+     * The union of the incoming and outgoing voters always fits, because query->order already holds
+     * the same ids in a set of the same capacity.
+     */
     (void)core_ids_union(&query->incoming, &query->outgoing, &all);
     n = (int)all.count;
     if (n == 0) {
@@ -208,7 +215,8 @@ static void print_vote(const struct query *query, struct buffer *out)
 static void *quorum_create(uint64_t seed)
 {
     (void)seed;
-    return NULL; /* Steps share no state. */
+    /* The steps of a quorum script share no state, so nothing needs to be allocated. */
+    return NULL;
 }
 
 static void quorum_destroy(void *state)

@@ -217,7 +217,10 @@ static int parse_directive(struct parser *parser, struct script_step *step)
     }
 }
 
-/* Reads a directive, joining lines that end in a backslash. */
+/*
+ * Reads a directive (the command line of a script step). A line that ends in a backslash is joined
+ * with the next line.
+ */
 static char *read_directive(struct parser *parser, char *first)
 {
     struct buffer text = {0};

@@ -20,13 +20,14 @@
 
 struct script_arg {
     char *key;
-    bool has_values; /* True if the argument has an '=', even with an empty list. */
+    /* True if the argument contains an '=', even if the list of values after the '=' is empty. */
+    bool has_values;
     char **values;
     size_t value_count;
 };
 
 struct script_step {
-    size_t line; /* Line number of the directive, starting at 1. */
+    size_t line; /* Line number of the step's command in the script file, starting at 1. */
     char *directive;
     char *command;
     struct script_arg *args;

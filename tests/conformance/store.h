@@ -7,7 +7,7 @@
 
 #include "raftd/core/raft.h"
 
-/* The malloc-based allocator shared by the core and the driver. */
+/* The malloc-based allocator shared by the Raft core and the test driver. */
 extern const struct raft_alloc store_alloc;
 
 /*
@@ -21,7 +21,7 @@ struct store {
     size_t count;
     size_t capacity;
     raft_index snapshot_index;   /* Index of the last snapshot installed. */
-    struct raft_conf_state conf; /* Initial configuration. */
+    struct raft_conf_state conf; /* Initial cluster configuration. */
     struct raft_snapshot **history;
     size_t history_count;
     size_t history_capacity;
@@ -33,7 +33,10 @@ void store_init(struct store *store, raft_index index, raft_term term,
 
 /* Frees the store's entries and snapshots. */
 void store_fini(struct store *store);
-/* Returns the storage callbacks for the core. The store must not move afterward. */
+/*
+ * Returns the storage callbacks for the Raft core. The struct store must not be moved in memory
+ * afterward.
+ */
 struct raft_storage store_interface(struct store *store);
 
 /* Returns the first index that has not been compacted. */
@@ -60,7 +63,8 @@ int store_compact(struct store *store, raft_index index);
 /* Returns the latest snapshot of the state machine. The store keeps ownership. */
 struct raft_snapshot *store_newest(const struct store *store);
 /*
- * Records that an entry was applied. conf is the new configuration, or NULL if it did not change.
+ * Records that an entry was applied. `conf` is the new cluster configuration, or NULL if the
+ * configuration did not change.
  */
 void store_applied(struct store *store, const struct raft_entry *entry,
                    const struct raft_conf_state *conf);

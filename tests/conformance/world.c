@@ -8,7 +8,10 @@
 
 #include "tests/conformance/describe.h"
 
-/* A cluster that is still busy after this many rounds is assumed to be livelocked. */
+/*
+ * A cluster that is still busy after this many rounds of world_stabilize() is assumed to be
+ * livelocked.
+ */
 #define STABILIZE_ROUNDS_MAX 10000
 
 /* ---- queues ---- */
@@ -116,7 +119,11 @@ void world_break(struct world *world, const char *format, ...)
     va_list args;
 
     if (world->broken[0] != '\0') {
-        return; /* Keep the first reason, which is the root cause. */
+        /*
+         * The script has already been aborted. Keep the first abort reason, which is the root
+         * cause.
+         */
+        return;
     }
     va_start(args, format);
     (void)vsnprintf(world->broken, sizeof(world->broken), format, args);
@@ -184,7 +191,10 @@ static void print_log(void *ctx, enum raft_log_level level, const char *line)
     }
 }
 
-/* Returns a splitmix64 random number below n. Expected output must not depend on the value. */
+/*
+ * Returns a splitmix64 random number below n. The expected output of a script must not depend on
+ * this number.
+ */
 static uint32_t draw(void *ctx, uint32_t n)
 {
     struct world_node *node = ctx;
@@ -232,7 +242,9 @@ void world_send(struct world *world, struct raft_message *message)
     queue_push(&world->in_flight, message);
 }
 
-/* Aborts the script if rc is an error. Such an error is a bug in the driver or the core. */
+/*
+ * Aborts the script if rc is an error. Such an error is a bug in the test driver or the Raft core.
+ */
 static void check(struct world_node *node, int rc, const char *what)
 {
     if (rc != MS_OK) {
@@ -287,7 +299,10 @@ static void apply_entries(struct world_node *node, const struct raft_slice *entr
     }
 }
 
-/* Runs `work` on the oldest message of a queue and sends the message's responses. */
+/*
+ * Runs the function `work` on the oldest message of a queue, and then sends the responses attached
+ * to that message.
+ */
 static void process_work(struct world_node *node, struct world_queue *queue, const char *none,
                          void (*work)(struct world_node *, const struct raft_message *))
 {
@@ -301,7 +316,11 @@ static void process_work(struct world_node *node, struct world_queue *queue, con
     }
     message = queue_pop(queue);
     response_count = message.response_count;
-    message.response_count = 0; /* Hide the responses, which are printed separately below. */
+    /*
+     * Print the message without its attached responses, because the responses are printed
+     * separately below.
+     */
+    message.response_count = 0;
     world_print(world, "Processing:\n");
     world_print_message(world, &message);
     work(node, &message);
@@ -382,7 +401,7 @@ void world_process_ready(struct world_node *node)
 
 /* ---- delivery ---- */
 
-/* Returns true for a message within one node. Such messages cannot be dropped. */
+/* Returns true if the message is internal to one node. A script cannot drop such messages. */
 static bool is_internal(const struct raft_message *message)
 {
     return message->from == message->to || message->from == RAFT_APPEND_THREAD ||

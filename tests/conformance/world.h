@@ -38,12 +38,15 @@ struct world {
     struct world_node **nodes; /* nodes[i] has id i + 1. */
     size_t count;
     struct world_queue in_flight;
-    int level; /* An enum raft_log_level or enum world_level. */
+    int level; /* The log level, as an enum raft_log_level or enum world_level value. */
     uint64_t seed;
     struct buffer *out; /* The current output buffer. */
-    /* The current command's error, which is part of its output. Empty if none. */
+    /*
+     * The current command's error message, which is part of the command's output. Empty if there is
+     * no error.
+     */
     char error[WORLD_ERROR_BYTES];
-    /* The reason that the script was aborted. Empty if it can continue. */
+    /* The reason that the script was aborted. Empty if the script can continue. */
     char broken[WORLD_ERROR_BYTES];
 };
 
@@ -55,14 +58,16 @@ void world_fini(struct world *world);
 
 /* Returns the node with this id. If there is none, aborts the script and returns NULL. */
 struct world_node *world_node(struct world *world, uint64_t id);
-/* Appends formatted text to the output, unless the level is WORLD_LEVEL_NONE. */
+/* Appends formatted text to the script's output, unless the log level is WORLD_LEVEL_NONE. */
 void world_print(struct world *world, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Ends the current command with an error that becomes part of its output. */
+/*
+ * Ends the current script command with an error message that becomes part of the command's output.
+ */
 void world_fail(struct world *world, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Aborts the script because it is invalid or the core failed unexpectedly. */
+/* Aborts the script, because the script is invalid or the Raft core failed unexpectedly. */
 void world_break(struct world *world, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Returns true if world_fail() or world_break() has ended the current command. */
@@ -70,10 +75,16 @@ bool world_stopped(const struct world *world);
 /* Returns etcd-io/raft's error text for a status. */
 const char *world_status_text(int status);
 
-/* Redirects output to `inner`. Returns the previous buffer, for world_outdent(). */
+/*
+ * Redirects the script's output to the buffer `inner`. Returns the previous buffer, which must
+ * later be passed to world_outdent().
+ */
 struct buffer *world_indent(struct world *world, struct buffer *inner);
 
-/* Appends the redirected output to `outer` with indentation, and makes `outer` the output again. */
+/*
+ * Appends the output collected since world_indent() to the buffer `outer`, with indentation.
+ * Further output goes to `outer` again.
+ */
 void world_outdent(struct world *world, struct buffer *outer);
 
 /*
@@ -93,7 +104,7 @@ void world_process_append(struct world_node *node);
 /* Processes the node's oldest MsgStorageApply. */
 void world_process_apply(struct world_node *node);
 
-/* A recipient, and whether its messages are delivered or dropped. */
+/* A recipient node, and whether messages to that node are delivered or dropped. */
 struct world_recipient {
     node_id id;
     bool drop;

@@ -21,7 +21,7 @@ enum {
     VALUE_SHIFT = 40
 };
 
-/* Per-thread state other than the history. */
+/* State of one client thread, other than its history of operations. */
 struct session {
     struct cluster_client *client;
     struct connection connection;
@@ -47,7 +47,10 @@ static void connect_to(struct session *session, size_t position)
                        CLUSTER_CLIENT_DEADLINE_MS);
 }
 
-/* Switches to a random serving node, which may be the current one. */
+/*
+ * Switches the client to a random node that is serving requests. The chosen node may be the current
+ * node.
+ */
 static void switch_node(struct session *session)
 {
     struct cluster_client *client = session->client;

@@ -1,9 +1,9 @@
 /*
  * A client of the cluster test, running in its own thread.
  *
- * The client sends one request at a time. It switches to another node after a failed request, and
- * occasionally at random. Clients share a small set of keys so that their operations conflict. The
- * set is replaced periodically to keep each key's history short.
+ * The client sends one request at a time. The client switches to another node after a failed
+ * request, and occasionally at random. Clients share a small set of keys so that their operations
+ * conflict. The set of keys is replaced periodically to keep each key's history short.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_CLIENT_H
 #define METASTORE_TESTS_CRASH_CLUSTER_CLIENT_H
@@ -18,15 +18,17 @@
 #include "tests/support/cluster.h"
 
 enum {
-    CLUSTER_CLIENT_KEYS = 12,         /* Number of keys in use at a time. */
-    CLUSTER_CLIENT_DEADLINE_MS = 4000 /* Longer than the server's request timeout. */
+    CLUSTER_CLIENT_KEYS = 12, /* Number of keys in use at a time. */
+    /* The client's timeout, which is longer than the server's request timeout. */
+    CLUSTER_CLIENT_DEADLINE_MS = 4000
 };
 
 /* State shared between all clients and the test driver. */
 struct cluster_clients {
     const struct cluster *cluster;
     _Atomic bool stopping;
-    _Atomic uint64_t generation;                /* Selects the set of keys in use. */
+    /* Generation number, which selects the set of keys that the clients currently use. */
+    _Atomic uint64_t generation;
     _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* Nodes that clients may send requests to. */
     /* Writes with a definite outcome, summed over all clients. */
     _Atomic uint64_t completed_writes;
@@ -41,10 +43,16 @@ struct cluster_client {
     struct history history;
 };
 
-/* Formats the path of a key. Key numbers are unique across generations. */
+/*
+ * Formats the URL path of a key. Key numbers are never reused when the clients switch to a new set
+ * of keys.
+ */
 void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes);
 
-/* Starts the client's thread. number identifies the client in the history. */
+/*
+ * Starts the client's thread. The `number` argument identifies the client in the history of
+ * operations.
+ */
 void cluster_client_start(struct cluster_client *client, struct cluster_clients *shared,
                           unsigned number, uint64_t seed);
 /*

@@ -20,7 +20,8 @@
 enum {
     INJECT_MIN_MS = 100,
     INJECT_MAX_MS = 900,
-    DURATION_MIN_MS = 200, /* Duration of a fault that lasts until the test ends it. */
+    /* Range of durations for a fault that stays in effect until the test heals it. */
+    DURATION_MIN_MS = 200,
     DURATION_MAX_MS = 3000,
     MEMBERS_MIN_MS = 2500, /* Interval between membership changes. */
     MEMBERS_MAX_MS = 5000,
@@ -229,7 +230,10 @@ static void end_fault(struct faults *faults, size_t position)
         cluster_signal_all(cluster, position, SIGCONT);
         break;
     case FAULT_STOP_RAFTD:
-        /* If the supervisor has replaced the worker, SIGCONT is harmless to the new process. */
+        /*
+         * If the supervisor has already replaced the suspended raftd, SIGCONT is harmless to the
+         * new process.
+         */
         (void)cluster_signal_worker(cluster, position, "raftd", SIGCONT);
         break;
     case FAULT_STOP_STORAGED:
@@ -291,7 +295,7 @@ static void black_out(struct faults *faults)
     faults_heal(faults);
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
         if (faults->nodes[i].member) {
-            /* Stop all nodes first, so that they fail almost simultaneously. */
+            /* Suspend all nodes with SIGSTOP first, so that they fail almost simultaneously. */
             cluster_signal_all(faults->cluster, i, SIGSTOP);
         }
     }
@@ -329,8 +333,8 @@ static void add_member(struct faults *faults, size_t position, bool done)
 }
 
 /*
- * Removes a member and waits for it to exit. All faults are healed first, so that the member learns
- * of its removal.
+ * Removes a member from the cluster and waits for its node to exit. All faults are healed first, so
+ * that the member learns of its removal.
  */
 static void remove_member(struct faults *faults, size_t position, bool done)
 {
@@ -361,9 +365,9 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * In about half of the calls, attempts the membership change once on a healthy member, while faults
- * are still active. Returns true on success. The change may be rejected to protect the quorum, or
- * its outcome may be unknown.
+ * With a probability of about one half, sends the membership change once to a healthy member while
+ * faults are still active. Returns true if the change succeeded. The change may be rejected to
+ * protect the quorum, or its outcome may be unknown.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {
@@ -421,7 +425,7 @@ static void transfer_leadership(struct faults *faults)
     if (connect(faults->transfer_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
         send(faults->transfer_fd, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line)) {
         faults->transfers++;
-    } /* A failure means that the node has just started and is not listening yet. */
+    } /* A failure to connect means that the node has just started and is not listening yet. */
 }
 
 void faults_fini(struct faults *faults)

@@ -18,7 +18,10 @@
 
 enum fault_kind {
     FAULT_NONE,
-    FAULT_KILL_RAFTD, /* The supervisor recovers from these three faults. */
+    /*
+     * The supervisor recovers from this fault and the next two faults without help from the test.
+     */
+    FAULT_KILL_RAFTD,
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
     FAULT_KILL_NODE, /* Each of the following faults lasts until the test heals it. */
@@ -50,10 +53,11 @@ struct faults {
     uint64_t blackouts; /* Simultaneous power failures of all nodes. */
     uint64_t added;
     uint64_t removed;
-    /* Membership changes that succeeded without healing faults first. */
+    /* Number of membership changes that succeeded while faults were still active. */
     uint64_t changed_during_faults;
     uint64_t transfers; /* Leadership transfers requested. */
-    int transfer_fd;    /* Admin connection of the last transfer request, or -1. */
+    /* Admin socket connection that carried the last leadership transfer request, or -1. */
+    int transfer_fd;
 };
 
 /* Initializes fault injection. All initial members must be running. */

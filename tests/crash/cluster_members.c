@@ -33,9 +33,9 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
 }
 
 /*
- * Tries each serving node in turn until the membership change is made. A response that matches
- * rejection_status and rejection_text also counts as success, because an earlier attempt that got
- * no response may already have made the change.
+ * Tries each serving node in turn until the membership change is made. A rejection with the status
+ * rejection_status and the text rejection_text also counts as success. Such a rejection can mean
+ * that an earlier attempt made the change but got no response.
  */
 static void change(const struct cluster_clients *clients, size_t position, const char *method,
                    const char *body, int rejection_status, const char *rejection_text)

@@ -23,9 +23,9 @@ void cluster_members_add(const struct cluster_clients *clients, size_t position)
 void cluster_members_remove(const struct cluster_clients *clients, size_t position);
 
 /*
- * Sends one add or remove request to node `at`, and returns true on success. Otherwise the request
- * was rejected or has an unknown outcome, and must be repeated with cluster_members_add() or
- * cluster_members_remove().
+ * Sends node `at` one request to add or remove a member, and returns true on success. A false
+ * result means that the request was rejected or has an unknown outcome. The caller must then repeat
+ * the change with cluster_members_add() or cluster_members_remove().
  */
 bool cluster_members_try(const struct cluster_clients *clients, size_t at, size_t position,
                          bool add);

@@ -2,7 +2,7 @@
  * Randomized fault-injection test of a real cluster.
  *
  * Clients concurrently send reads, writes, deletes and conditional writes to all members.
- * Meanwhile, nodes and workers are killed, stopped and partitioned, and members are added and
+ * Meanwhile, nodes and workers are killed, suspended and partitioned, and members are added and
  * removed. After all faults are healed, the test checks three things:
  *
  *   - The history is linearizable, which implies that no acknowledged write was lost.
@@ -64,7 +64,7 @@ static const char *arguments[] = {"--read-mode",
                                   "info",
                                   NULL};
 
-/* Backends assigned round-robin to the members of a mixed cluster. */
+/* Storage and log backends that are assigned round-robin to the members when --mixed is given. */
 static const char *const on_memory[] = {"--storage", "memory", "--raft-log", "wal", NULL};
 static const char *const on_rocks[] = {"--storage", "rocksdb", "--raft-log", "wal", NULL};
 static const char *const all_on_rocks[] = {"--storage", "rocksdb", "--raft-log", "rocksdb", NULL};
@@ -110,7 +110,7 @@ static void read_key(struct history *history, size_t position, uint64_t key)
     connection_fini(&connection);
 }
 
-/* Reads every key, rotating through the members. */
+/* Reads every key, sending the reads to the members in rotation. */
 static void read_all(struct history *history)
 {
     uint64_t keys = (atomic_load(&clients.generation) + 1) * CLUSTER_CLIENT_KEYS;
@@ -125,8 +125,8 @@ static void read_all(struct history *history)
 }
 
 /*
- * Returns a node's complete local listing as one string, or NULL if a request fails. The caller
- * frees it.
+ * Returns all keys in a node's local state as one string, or NULL if a request fails. The caller
+ * frees the string.
  */
 static char *list_node(size_t position)
 {

@@ -24,10 +24,11 @@ struct connection {
 
 struct reply {
     int status;        /* HTTP status, or 0 if there was no response and the outcome is unknown. */
-    int error;         /* errno of the failure if status is 0. */
+    int error;         /* The errno value of the failure. Valid if `status` is 0. */
     uint64_t revision; /* Revision in the ETag header, or 0 if there is none. */
     int more;          /* Nonzero if the X-Metastore-More header was present. */
-    const char *body;  /* Zero-terminated. Valid until the connection's next request. */
+    /* The response body, terminated by a NUL byte. Valid until the connection's next request. */
+    const char *body;
     size_t body_bytes;
     uint64_t sent_ns;      /* Time at which the request was sent, or 0 if it was not sent. */
     uint64_t responded_ns; /* Time at which the response was complete. */
@@ -43,8 +44,9 @@ void connection_init_at(struct connection *connection, const struct sockaddr_in 
 void connection_fini(struct connection *connection);
 
 /*
- * Sends one request and reads its response, connecting first if necessary. headers is "" or extra
- * header lines that each end in CR LF. Closes the connection if no response arrives.
+ * Sends one request and reads its response, connecting first if necessary. The `headers` argument
+ * is either "" or a string of extra header lines that each end in CR LF. Closes the connection if
+ * no response arrives.
  */
 void connection_send(struct connection *connection, const char *method, const char *path,
                      const char *headers, const char *body, struct reply *reply);

@@ -59,14 +59,14 @@ enum victim {
 static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "apid"};
 
 /*
- * This deadline is shorter than the default, so that even a short run replaces several stopped
- * workers.
+ * This liveness deadline is shorter than the default, so that the supervisor replaces several
+ * suspended workers even in a short run.
  */
 #define LIVENESS_DEADLINE_MS "600"
 
 /*
- * Number of responses to wait for before stopping a worker. The first few may belong to requests
- * sent before the wait began.
+ * Number of responses to wait for before suspending a worker with SIGSTOP. The first few responses
+ * may belong to requests sent before the wait began.
  */
 #define RESPONSES_BEFORE_STOP 8
 
@@ -87,7 +87,7 @@ static _Atomic uint64_t slowest_read_ns;
 static _Atomic uint64_t kills[VICTIM_COUNT];
 static _Atomic uint64_t stops[VICTIM_COUNT];
 static uint64_t barriers_written;
-static bool on_rocks; /* The state or the log is stored in RocksDB. */
+static bool on_rocks; /* True if the key-value state or the Raft log is stored in RocksDB. */
 static bool reads_need_storaged;
 
 struct writer {
@@ -105,7 +105,10 @@ struct reader {
     uint64_t random;
 };
 
-/* Counts a request that should not have failed, and prints the first few. */
+/*
+ * Counts a request that failed although it should have succeeded. Only the first few such failures
+ * are printed.
+ */
 static void count_failure(const char *what, const char *path, const struct reply *reply)
 {
     if (atomic_fetch_add(&failures, 1) < 20) {
@@ -288,9 +291,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed. Reads are independent of storaged only on a fully
- * started node. A new apid needs storaged to locate the data, and a new raftd needs storaged in
- * order to become the leader.
+ * Waits until both writes and reads succeed. Reads keep working without storaged only once the node
+ * has fully started. A new apid needs storaged to locate the data, and a new raftd needs storaged
+ * in order to become the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -299,8 +302,8 @@ static void wait_until_all_serve(void)
 }
 
 /*
- * Stops a worker and waits until the supervisor kills it. If the worker is storaged, checks that
- * reads continue.
+ * Suspends a worker with SIGSTOP and waits until the supervisor kills that worker. If the worker is
+ * storaged, checks that reads continue.
  */
 static void stop_until_replaced(enum victim victim, pid_t pid)
 {
@@ -328,7 +331,7 @@ static void kill_or_stop(enum victim victim, uint64_t *random)
     struct admin_worker worker = admin_worker(&node, victim_names[victim]);
 
     if (worker.pid <= 0 || (on_rocks && strcmp(worker.state, "running") != 0)) {
-        return; /* The worker is restarting, so skip this round. */
+        return; /* The worker is restarting, so do not inject a fault this time. */
     }
     if (check_random_between(random, 0, 99) < STOP_PERCENT) {
         stop_until_replaced(victim, worker.pid);
@@ -347,7 +350,10 @@ static struct ms_instant draw_due(uint64_t *random)
     return ms_clock_add_ms(ms_clock_now(), wait_ms * (on_rocks ? ROCKSDB_SLOWDOWN : 1));
 }
 
-/* For duration_ms, kills or stops each of the first victim_count workers at random intervals. */
+/*
+ * For a period of duration_ms, kills or suspends each of the first victim_count workers at random
+ * intervals.
+ */
 static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), duration_ms);
@@ -397,8 +403,9 @@ static bool is_sanitized(void)
 }
 
 /*
- * Writes a key that is ordered after all pending writes. Proposals left in a dead apid's ring can
- * still be applied, although no client is waiting for them.
+ * Performs one more write as a barrier, which is applied after all pending writes. The barrier is
+ * needed because proposals left in a dead apid's IPC ring can still be applied, although no client
+ * is waiting for them.
  */
 static void write_barrier(void)
 {
@@ -413,8 +420,8 @@ static void write_barrier(void)
 }
 
 /*
- * Compares the store with the ledgers, and checks that the revision equals the number of applied
- * writes.
+ * Compares the store with the ledgers (each writer's record of its acknowledged writes). Also
+ * checks that the store's revision equals the number of applied writes.
  */
 static bool check_store(struct writer *writers, const char *when)
 {

@@ -1,5 +1,6 @@
 /*
- * Builds the reference history from watches of all keys, and compares every watch with it.
+ * Builds a reference history of events from the watches that cover all keys, and compares every
+ * watch with that history.
  */
 #include "tests/crash/event_history.h"
 
@@ -16,11 +17,16 @@
 #define FIRST_WRITE 2 /* Revision of the first write to a new store. */
 
 struct event_history_revision {
-    struct watcher_event *events; /* NULL if no watch of all keys has seen this revision. */
+    /*
+     * The events at this revision, or NULL if no watch that covers all keys has seen this revision.
+     */
+    struct watcher_event *events;
     size_t count;
 };
 
-/* Compact form of an event, because a run produces millions of them. */
+/*
+ * Compact form of a watch event. The size matters because a test run produces millions of events.
+ */
 struct seen_event {
     uint64_t revision;
     uint64_t digest;
@@ -28,8 +34,10 @@ struct seen_event {
 
 struct event_history_watch {
     struct event_history_watch *next;
-    struct watcher watcher;   /* Shallow copy. Its pointers must not be used. */
-    struct seen_event seen[]; /* Has watcher.count elements. */
+    /* Shallow copy of the watcher. The pointers in this copy must not be used. */
+    struct watcher watcher;
+    /* The events that the watch saw. The array has watcher.count elements. */
+    struct seen_event seen[];
 };
 
 enum result {
@@ -109,8 +117,8 @@ void event_history_add(struct event_history *event_history, const struct watcher
 }
 
 /*
- * Prints that the watch's event at `position` should have been a change to `key` at `revision`.
- * Returns MISMATCH.
+ * Prints a message saying that the watch's event at `position` should have been a change to `key`
+ * at `revision`. Returns MISMATCH.
  */
 static enum result report_mismatch(const struct event_history_watch *watch, size_t position,
                                    const char *key, uint64_t revision)

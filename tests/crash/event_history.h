@@ -1,9 +1,9 @@
 /*
- * Records the events seen by finished watches, so that they can be verified after the store has
- * compacted its history.
+ * Records the events seen by finished watches, so that those events can be verified after the store
+ * has compacted its history.
  *
- * Watches of all keys must see every revision, and their events form the reference history. Every
- * watch must have seen exactly the part of that history that matches its keys and revisions.
+ * Watches that cover all keys must see every revision, and their events form the reference history.
+ * Every watch must have seen exactly the part of that history that matches its keys and revisions.
  */
 #ifndef METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H
@@ -15,12 +15,12 @@ struct watcher;
 
 /* The recorded history. A zeroed struct is empty. */
 struct event_history {
-    struct event_history_revision *revisions; /* Indexed by revision. */
+    struct event_history_revision *revisions; /* The reference events, indexed by revision. */
     size_t revision_capacity;
-    struct event_history_watch *watches; /* Linked list, newest first. */
+    struct event_history_watch *watches; /* Linked list of the recorded watches, newest first. */
 };
 
-/* Records the events that the watcher has seen up to watcher->through. */
+/* Records the events that the watcher has seen up to revision watcher->through. */
 void event_history_add(struct event_history *event_history, const struct watcher *watcher);
 
 /*

@@ -11,7 +11,10 @@
 #include "tests/crash/connection.h"
 #include "tests/sim/linearizability.h"
 
-/* The operations of one thread. The histories are concatenated after all threads have exited. */
+/*
+ * The operations recorded by one client thread. The histories of all threads are concatenated after
+ * the threads have exited.
+ */
 struct history {
     struct lin_operation *operations;
     size_t count;
@@ -47,8 +50,8 @@ int history_send(struct history *history, struct connection *connection, const c
 void history_append(struct history *history, const struct history *other);
 
 /*
- * Checks linearizability, prints the result, and returns true if the history is linearizable.
- * Otherwise writes the whole history to a file and prints its name.
+ * Checks linearizability, prints the result, and returns true if the history is linearizable. If
+ * the history is not linearizable, writes the whole history to a file and prints the file's name.
  */
 bool history_verify(const struct history *history);
 

@@ -1,5 +1,5 @@
 /*
- * Records acknowledged writes and compares them with the store's listing.
+ * Records acknowledged writes and compares them with the keys listed from the store.
  */
 #include "tests/crash/ledger.h"
 

@@ -1,5 +1,6 @@
 /*
- * Tracks the acknowledged writes of the crash test, and compares them with the store.
+ * A ledger records the acknowledged writes of one writer in the crash test, so that they can be
+ * compared with the store.
  *
  * Each key has one writer, which sends one request at a time. A write without a response leaves the
  * key in one of two possible states, and the writer never uses that key again. At the end, the
@@ -16,10 +17,10 @@
 
 struct ledger_key {
     uint64_t value;    /* Last acknowledged value. */
-    uint64_t version;  /* number of acknowledged writes */
+    uint64_t version;  /* Number of acknowledged writes to this key. */
     uint64_t revision; /* Revision of the last acknowledged write. */
     uint64_t unknown;  /* Value of a write that got no response, or 0 if there is none. */
-    bool seen;         /* ledger_check() found the key in the store. */
+    bool seen;         /* True if ledger_check() found the key in the store. */
 };
 
 struct ledger {
@@ -45,8 +46,8 @@ void ledger_init(struct ledger *ledger, unsigned writer);
 void ledger_fini(struct ledger *ledger);
 
 /*
- * Adds an entry for a key that has not been written yet. The pointer is valid until the next
- * ledger_add().
+ * Adds a ledger entry for a key that has not been written yet. The returned pointer is valid until
+ * the next ledger_add().
  */
 struct ledger_key *ledger_add(struct ledger *ledger);
 
@@ -54,8 +55,8 @@ struct ledger_key *ledger_add(struct ledger *ledger);
 void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t dst_bytes);
 
 /*
- * Lists all keys from the store and compares them with the ledgers. Prints the first mismatches and
- * adds to *totals, which the caller must zero.
+ * Lists all keys from the store and compares them with the ledgers. Prints the first few mismatches
+ * and adds the counts to *totals, which the caller must zero first.
  */
 void ledger_check(struct ledger *ledgers, size_t ledger_count, struct connection *connection,
                   struct ledger_totals *totals);

@@ -1,6 +1,6 @@
 /*
- * One thread handles all watch connections. They use HTTP/1.0, so a response is not chunked and
- * ends with its connection.
+ * One thread handles all watch connections. The connections use HTTP/1.0, so a response is not
+ * chunked and ends when its connection closes.
  */
 #include "tests/crash/watchers.h"
 
@@ -28,7 +28,11 @@ enum {
     TEXT_BYTES = 1 << 20,
     POLL_MS = 20,
     RETRY_MS = 50,
-    LEAVE_ONE_IN = 4000, /* A watch is replaced with probability 1/LEAVE_ONE_IN per iteration. */
+    /*
+     * In each loop iteration, a watch is ended and replaced by a new watch with probability
+     * 1/LEAVE_ONE_IN.
+     */
+    LEAVE_ONE_IN = 4000,
     VERIFY_MS = 60000,
     WRITER_PAUSE_NS = 3 * 1000 * 1000
 };
@@ -47,7 +51,10 @@ static void append_event(struct watcher *watcher, const struct watcher_event *ev
     watcher->events[watcher->count++] = *event;
 }
 
-/* Records one change. key is plain text. value is base64, or NULL for a delete. */
+/*
+ * Records one change that a watcher has received. `key` is plain text. `value` is base64, or NULL
+ * for a delete.
+ */
 static void record_change(struct watcher *watcher, const char *key, const char *value,
                           uint64_t revision, uint64_t version)
 {
@@ -59,7 +66,8 @@ static void record_change(struct watcher *watcher, const char *key, const char *
 }
 
 /*
- * Drops the events of a partially delivered revision, because a resumed watch receives them again.
+ * Drops the events of a partially delivered revision, because a resumed watch receives those events
+ * again.
  */
 static void drop_unfinished(struct watcher *watcher)
 {
@@ -95,7 +103,10 @@ static uint64_t number_after(const char *text, const char *name)
                       : 0;
 }
 
-/* Restarts a watch at the compact revision, after its next revision was compacted. */
+/*
+ * Restarts a watch at the compact revision. Called when the next revision that the watch needs has
+ * been compacted.
+ */
 static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, const char *text)
 {
     watchers->compacted++;
@@ -111,7 +122,8 @@ static void parse_sse_event(struct watcher *watcher, const char *block)
     const uint64_t id = number_after(block, "id: ");
     json_t *entry;
 
-    if (watcher->from == 0) { /* The first block is the comment ": watching from N". */
+    /* The first block of a server-sent event stream is the comment ": watching from N". */
+    if (watcher->from == 0) {
         restart_from(watcher, id + 1);
     }
     if (data != NULL) {
@@ -477,8 +489,9 @@ bool watcher_matches(const struct watcher *watcher, const struct watcher_event *
 }
 
 /*
- * Returns the first event in `all` that the watcher should have seen but did not, or NULL. Sets
- * *seen to the corresponding position in the watcher's events.
+ * Returns the first event in the array `all` that the watcher should have seen but did not see.
+ * Returns NULL if there is no such event. Sets *seen to the corresponding position in the watcher's
+ * events.
  */
 static const struct watcher_event *first_difference(const struct watcher *watcher,
                                                     const struct watcher *all, size_t *seen)

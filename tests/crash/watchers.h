@@ -1,10 +1,11 @@
 /*
  * Watch clients of the cluster test, which follow keys while faults are injected.
  *
- * They watch single keys and prefixes, from the current or an earlier revision, using server-sent
- * events or the etcd API. Watches start and end at random, and resume on another member when their
- * member fails. At the end, each watch must have seen exactly the history of its keys. An extra
- * writer produces multi-key revisions and lease expirations, which the other clients do not.
+ * These clients watch single keys and prefixes, from the current or an earlier revision, using
+ * server-sent events or the etcd API. Watches start and end at random, and resume on another member
+ * when their member fails. At the end, each watch must have seen exactly the history of its keys.
+ * An extra writer thread produces multi-key revisions and lease expirations, because the test's
+ * other clients produce neither.
  */
 #ifndef METASTORE_TESTS_CRASH_WATCHERS_H
 #define METASTORE_TESTS_CRASH_WATCHERS_H
@@ -24,7 +25,7 @@ enum {
     WATCHER_KEY_BYTES = 32
 };
 
-/* A change to a key. hash covers the value and version, and is 0 for a delete. */
+/* A change to a key. The `hash` field covers the value and version, and is 0 for a delete. */
 struct watcher_event {
     uint64_t revision;
     uint64_t hash;
@@ -34,7 +35,7 @@ struct watcher_event {
 struct watcher {
     char key[WATCHER_KEY_BYTES];
     bool is_prefix;
-    bool is_v3;    /* Uses the etcd API instead of server-sent events. */
+    bool is_v3;    /* True if the watch uses the etcd API instead of server-sent events. */
     uint64_t from; /* First revision to watch, or 0 to start at the next revision. */
     /* Last revision that was fully delivered, or 0 if the watch has not started. */
     uint64_t through;
@@ -68,14 +69,17 @@ struct watchers {
  */
 bool watcher_matches(const struct watcher *watcher, const struct watcher_event *event);
 
-/* Starts the watcher thread and the extra writer thread. */
+/*
+ * Starts the watcher thread, and the extra writer thread that produces multi-key revisions and
+ * lease expirations.
+ */
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 
 /*
  * Stops the watchers and compares their events with the store's history. A final marker key is
  * written through the member at the given position. Call this function after all faults are healed
  * and all other writers have stopped. Prints mismatches to standard output, and returns true if
- * there are none.
+ * there are no mismatches.
  */
 bool watchers_verify(struct watchers *watchers, size_t position);
 

@@ -37,7 +37,10 @@ static int print_metrics(void)
         (void)fprintf(stderr, "tables: %s\n", err.text);
         return 1;
     }
-    /* The per-member and per-request series appear only after they have been recorded. */
+    /*
+     * Record some sample values, because the per-member and per-request metrics appear in the
+     * output only after a value has been recorded.
+     */
     ms_metrics_set_members(ms_metrics_slot(page, MS_ROLE_RAFTD, 0),
                            &(struct ms_member_metrics){.id = 1}, 1);
     for (enum ms_route route = 0; route < MS_ROUTE_COUNT; route++) {

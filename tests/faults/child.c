@@ -1,5 +1,6 @@
 /*
- * Forks a child with a time limit and reads its result from the shared journal.
+ * Forks a child process with a time limit, and reads the child's result from the journal in shared
+ * memory (see journal.h).
  */
 #include "tests/faults/child.h"
 
@@ -18,7 +19,7 @@
 #include "tests/faults/heap.h"
 #include "tests/faults/layer.h"
 
-/* Time limit for a child. Only a hang comes close to it. */
+/* Time limit for a child process. Only a hung child comes close to this limit. */
 #define LIMIT_S 60
 
 bool check_failed(char *why, const char *format, ...)

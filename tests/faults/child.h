@@ -1,6 +1,7 @@
 /*
- * Runs a workload, or the check of its files, in a child process. Threads and libraries then start
- * fresh each time, and the effects of a fault end with the process.
+ * Runs a workload in a child process. The check of the files that a workload left behind also runs
+ * in a child process. Threads and libraries then start fresh each time, and the effects of a fault
+ * end with the process.
  */
 #ifndef METASTORE_TESTS_FAULTS_CHILD_H
 #define METASTORE_TESTS_FAULTS_CHILD_H
@@ -18,16 +19,18 @@ enum child_exit {
 
 /*
  * Runs the workload in a child process that records its file operations in `journal`. The journal's
- * root must be place->data. `image` must model the disk as of the start of the journal, because the
- * child uses the image to reread files after a failed fsync.
+ * root must be place->data. `image` is the disk model (see image.h). It must represent the disk as
+ * of the start of the journal, because the child uses the image to reread files after a failed
+ * fsync.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
                           struct journal *journal, struct image *image);
 
 /*
- * Runs the workload's check in a child. The recovered step must be between the last acknowledged
- * step (`acked`) and the last started step (`tried`). Returns false on failure, with the reason in
- * journal->result.text.
+ * Runs the workload's check in a child process. The check recovers the workload's files and
+ * determines which step of the workload they reflect. That step must be between the last
+ * acknowledged step (`acked`) and the last started step (`tried`). Returns false on failure, with
+ * the reason in journal->result.text.
  */
 bool child_check(const struct workload *workload, const struct place *place,
                  struct journal *journal, uint64_t acked, uint64_t tried);

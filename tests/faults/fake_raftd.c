@@ -1,6 +1,6 @@
 /*
- * Holds both ends of each IPC link in one process, and runs the node while waiting for its
- * responses.
+ * Plays the role of raftd for a storaged node in the same process. Holds both ends of each IPC
+ * link, and runs the node's loop while waiting for the node's responses.
  */
 #include "tests/faults/fake_raftd.h"
 
@@ -14,7 +14,7 @@
 #define RING_BYTES  (1u << 20)
 #define CHUNK_BYTES 20000u
 
-/* A response is awaited for at most WAITS polls of WAIT_MS each. */
+/* The test waits for a response for at most WAITS polls of WAIT_MS milliseconds each. */
 #define WAITS   600
 #define WAIT_MS 50
 
@@ -44,7 +44,7 @@ static int make_pages(struct fake_raftd *raftd, struct ms_err *err)
     return rc;
 }
 
-/* Runs the node until it is idle. */
+/* Calls store_node_run() until the storaged node has no more work to do. */
 static int settle(struct fake_raftd *raftd, struct ms_err *err)
 {
     int rc;
@@ -63,7 +63,7 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
     return rc;
 }
 
-/* Waits for the next message of the given type and discards all others. */
+/* Waits for the next message of the given type, and discards messages of all other types. */
 static int expect(struct fake_raftd *raftd, struct ms_link *link, enum ms_ipc_type type, void *body,
                   size_t body_bytes, struct ms_err *err)
 {
@@ -174,7 +174,7 @@ void fake_raftd_end(struct fake_raftd *raftd)
     }
 }
 
-/* Sends a message with a fixed part and a payload. */
+/* Sends an IPC message that consists of a fixed-size struct and a variable-length payload. */
 static int send(struct ms_link *link, enum ms_ipc_type type, const void *fixed, size_t fixed_bytes,
                 const void *payload, size_t payload_bytes, struct ms_err *err)
 {

@@ -31,8 +31,8 @@ struct fake_raftd {
 };
 
 /*
- * Creates the node and connects to it. config is borrowed. Call fake_raftd_end() even if this
- * function fails.
+ * Creates the storaged node and connects to its IPC links. `config` is borrowed. Call
+ * fake_raftd_end() even if this function fails.
  */
 int fake_raftd_begin(struct fake_raftd *raftd, const struct ms_config *config,
                      enum ms_worker_end previous_end, struct ms_err *err);

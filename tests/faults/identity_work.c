@@ -10,8 +10,8 @@
 #include "supervisor/datadir/datadir.h"
 #include "tests/faults/layer.h"
 
-#define STEP_MADE 1 /* The identity file exists. */
-#define STEP_USED 2 /* The identity file marks the directory as used. */
+#define STEP_MADE 1 /* Workload step after which the identity file exists. */
+#define STEP_USED 2 /* Workload step after which the identity file marks the directory as used. */
 
 static void configure(const struct place *place, struct ms_config *out)
 {
@@ -54,7 +54,10 @@ static bool check(const struct place *place, uint64_t acked, uint64_t *step, cha
     (void)acked;
     configure(place, &config);
     (void)snprintf(path, sizeof(path), "%s/identity", config.node_dir);
-    /* Check first, because datadir_open() creates a missing identity file. */
+    /*
+     * Check whether the identity file exists before calling datadir_open(), which creates the file
+     * if it is missing.
+     */
     existed = access(path, F_OK) == 0;
     rc = datadir_open(&config, &datadir, &err);
     if (rc != MS_OK) {

@@ -18,8 +18,8 @@
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
- * For one in PAGES_PER_TORN pages, each sector is kept or lost independently. One in
- * SECTORS_PER_TORN sectors is partially written.
+ * In a simulated power cut, one in every PAGES_PER_TORN pages is torn: each of its sectors is kept
+ * or lost independently. One in every SECTORS_PER_TORN sectors is only partially written.
  */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
@@ -37,8 +37,9 @@ struct names {
 
 struct pending {
     const struct op *op;
-    bool durable; /* This write is durable, although earlier ones may not be. */
-    bool failed;  /* This write may be on disk, but no fsync will persist it. */
+    bool durable; /* True if this write is durable, although earlier writes may not be. */
+    /* True if this write failed. Its data may be on disk, but no fsync will persist the data. */
+    bool failed;
 };
 
 struct file {
@@ -55,7 +56,10 @@ struct file {
 struct image {
     struct journal *journal;
     struct file *files; /* Indexed by file number, with JOURNAL_FILES_MAX elements. */
-    /* Number of operations replayed. The last replayed operation counts as still in progress. */
+    /*
+     * Number of journal operations replayed so far. The last replayed operation counts as still in
+     * progress.
+     */
     size_t position;
     uint64_t tried;
     uint64_t acked;
@@ -148,7 +152,7 @@ static void content_resize(struct content *content, size_t bytes)
     content->bytes = bytes;
 }
 
-/* Returns the length of a file of the given size after op. */
+/* Returns the length that a file of `bytes` bytes has after the operation `op`. */
 static size_t length_after(const struct op *op, size_t bytes)
 {
     size_t end = op->kind == OP_WRITE ? op->offset + op->len_bytes : op->offset;
@@ -207,7 +211,10 @@ static void make_durable(struct image *image, struct file *file)
     file->pending_count = 0;
 }
 
-/* Completes the operation in progress by applying the effects that occur only when it finishes. */
+/*
+ * Completes the journal operation that is in progress, by applying the effects that occur only when
+ * the operation finishes.
+ */
 static void complete_op(struct image *image, const struct op *op)
 {
     struct file *file = &image->files[op->file];
@@ -226,7 +233,10 @@ static void complete_op(struct image *image, const struct op *op)
         make_durable(image, file);
         break;
     case OP_SYNC_FAILED:
-        /* The kernel reports the error once and never retries the failed writes. */
+        /*
+         * After a failed fsync, the kernel reports the error once and never retries the failed
+         * writes.
+         */
         for (size_t i = 0; i < file->pending_count; i++) {
             if (!file->is_dir && !file->pending[i].durable) {
                 file->pending[i].failed = true;
@@ -309,8 +319,8 @@ uint64_t image_acked(const struct image *image)
 /* ---- state after a power cut ---- */
 
 /*
- * For each sector, chooses how many of the oldest pending operations reached the disk. The caller
- * frees the result.
+ * For each sector of the file, randomly chooses how many of the unsynced operations reached the
+ * disk, counting from the oldest. The caller frees the returned array.
  */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
 {
@@ -329,8 +339,8 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
 }
 
 /*
- * Applies a pending write to those sectors in which it reached the disk. Occasionally writes only
- * part of a sector.
+ * Applies an unsynced write to those sectors in which the write reached the disk. Occasionally
+ * writes only part of a sector.
  */
 static void apply_write_randomly(struct content *content, const struct pending *pending,
                                  size_t number, const size_t *seen, const uint8_t *data,

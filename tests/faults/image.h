@@ -1,6 +1,6 @@
 /*
- * A model of the disk that replays a journal and produces the directories that a power cut could
- * leave.
+ * A model of the disk, called an image. The model replays a journal of file operations (see
+ * journal.h) and produces the directories that a power cut could leave.
  *
  * The model is the weakest that POSIX allows, assuming that a directory's changes reach the disk in
  * order:
@@ -33,8 +33,8 @@ enum cut {
 };
 
 /*
- * Creates an image of the current content of journal->root, treating all of it as durable.
- * Registers the existing files in the journal.
+ * Creates a disk model (image) from the current content of the directory journal->root, treating
+ * all of that content as durable. Registers the existing files in the journal.
  */
 struct image *image_create(struct journal *journal);
 
@@ -47,15 +47,22 @@ bool image_advance(struct image *image);
 /* Returns the number of operations replayed so far. */
 size_t image_position(const struct image *image);
 
-/* Returns the last step that the workload had started at the current position. */
+/*
+ * Returns the number of the last step that the workload had started at the current replay position
+ * in the journal.
+ */
 uint64_t image_tried(const struct image *image);
 
-/* Returns the last step that the workload had acknowledged at the current position. */
+/*
+ * Returns the number of the last step that the workload had acknowledged at the current replay
+ * position in the journal.
+ */
 uint64_t image_acked(const struct image *image);
 
 /*
  * Creates a directory at `path` with the content that a power cut during the last replayed
- * operation would leave. The path must not exist yet. *random drives all random choices.
+ * operation would leave. The path must not exist yet. *random is the random number state used for
+ * all random choices.
  */
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);
 

@@ -1,6 +1,6 @@
 /*
- * Allocates and fills the journal. Exceeding any limit exits the process, because silently dropping
- * operations would invalidate the test.
+ * Allocates and fills the journal of file operations. The process exits if any of the journal's
+ * size limits is exceeded, because silently dropping operations would invalidate the test.
  */
 #include "tests/faults/journal.h"
 

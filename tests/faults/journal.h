@@ -3,9 +3,9 @@
  * process.
  *
  * layer.c writes the journal in the process under test, and the harness reads it afterwards.
- * image.c uses it to build the directories that a power cut could leave. The journal also carries
- * the fault to inject, the acknowledged steps and the run's result. One process writes at a time,
- * under the layer's lock.
+ * image.c uses the journal to build the directories that a power cut could leave. The journal also
+ * carries the fault to inject, the workload's acknowledged steps and the run's result. One process
+ * writes at a time, while holding the lock in layer.c.
  */
 #ifndef METASTORE_TESTS_FAULTS_JOURNAL_H
 #define METASTORE_TESTS_FAULTS_JOURNAL_H
@@ -17,7 +17,9 @@
 
 #define JOURNAL_NAME_BYTES 96
 #define JOURNAL_OPS_MAX    (1u << 17)
-/* Reserved address space. Only the used part is backed by memory. */
+/*
+ * Address space reserved for the data of recorded writes. Only the used part is backed by memory.
+ */
 #define JOURNAL_DATA_BYTES ((size_t)1 << 30)
 #define JOURNAL_FILES_MAX  8192u
 #define JOURNAL_PATH_BYTES 512
@@ -44,7 +46,11 @@ enum op_kind {
 struct op {
     enum op_kind kind;
     bool durable;
-    bool failed;   /* The write failed. It is not visible in the file, but parts may be on disk. */
+    /*
+     * True if the write failed. Its data is not visible in the file, but parts of the data may be
+     * on disk.
+     */
+    bool failed;
     uint32_t file; /* Index into journal.files. */
     uint32_t dir;
     uint64_t offset;
@@ -62,7 +68,7 @@ struct journal_file {
     bool failed; /* An fsync failed, so cached data may not be on disk. */
 };
 
-/* Kinds of call that can be made to fail. */
+/* Kinds of function calls that fault injection can make fail. */
 enum call {
     CALL_OPEN,
     CALL_READ,
@@ -82,16 +88,21 @@ enum call {
 struct fault {
     bool armed;
     enum call call;
-    uint64_t nth;      /* Counted from 1. */
-    bool persistent;   /* All later calls of that kind fail too. */
-    int error;         /* errno to fail with, or 0 for a short read or write. */
-    bool kill;         /* Instead of failing a call, exit before the journal's nth operation. */
+    uint64_t nth;    /* Which call of that kind gets the fault, counted from 1. */
+    bool persistent; /* If true, all later calls of the same kind fail too. */
+    /* The errno value with which the call fails, or 0 to cause a short read or write instead. */
+    int error;
+    /*
+     * If true, no call fails. Instead, the process exits just before the nth operation would be
+     * recorded in the journal.
+     */
+    bool kill;
     bool no_direct_io; /* Simulate a file system without O_DIRECT. */
 };
 
 /* The outcome that a process under test reports. */
 struct run_result {
-    bool finished; /* The process ran to completion, and status is valid. */
+    bool finished; /* True if the process ran to completion. The `status` field is then valid. */
     int status;
     char text[JOURNAL_TEXT_BYTES];
     int64_t leaked_allocations; /* Allocations that were not freed. */
@@ -105,8 +116,8 @@ struct journal {
     size_t data_bytes;
     size_t file_count;
     /*
-     * `tried` is the step number of the last OP_TRY, and `acked` is the step number of the last
-     * OP_ACK.
+     * `tried` is the number of the last workload step that was started (OP_TRY). `acked` is the
+     * number of the last workload step that was acknowledged (OP_ACK).
      */
     uint64_t tried;
     uint64_t acked;
@@ -114,7 +125,8 @@ struct journal {
     uint64_t calls[CALL_COUNT];
     uint64_t fired; /* Number of times that the fault was injected. */
     struct run_result result;
-    struct journal_file files[JOURNAL_FILES_MAX]; /* Indexed by file number. Entry 0 is the root. */
+    /* Indexed by file number. Entry 0 is the journal's root directory. */
+    struct journal_file files[JOURNAL_FILES_MAX];
     struct op ops[JOURNAL_OPS_MAX];
     uint8_t data[];
 };
@@ -133,13 +145,13 @@ uint32_t journal_register_file(struct journal *journal, uint64_t device, uint64_
                                bool is_dir);
 
 /*
- * Appends an operation and returns it, with all other fields zeroed. data is copied, and may be
- * NULL if len_bytes is 0.
+ * Appends an operation to the journal and returns that operation. Fields that are not given as
+ * arguments are zeroed. `data` is copied, and may be NULL if len_bytes is 0.
  */
 struct op *journal_add(struct journal *journal, enum op_kind kind, const void *data,
                        size_t len_bytes);
 
-/* Returns the name of a kind of call, as used in reports and by --call. */
+/* Returns the name of an enum call value, as used in reports and by the --call option. */
 const char *call_name(enum call call);
 
 #endif

@@ -1,6 +1,7 @@
 /*
- * Forwards each file call to the kernel and records it in the journal. fsync is only recorded, not
- * performed, because durability is simulated and the directory is in memory.
+ * Intercepts file system calls, forwards each call to the kernel, and records the call in the
+ * journal. fsync is only recorded, not performed, because durability is simulated and the directory
+ * is in memory.
  */
 #undef _FORTIFY_SOURCE /* _FORTIFY_SOURCE would wrap the functions that this file defines. */
 
@@ -29,7 +30,7 @@
 
 struct open_file {
     bool watched;
-    bool durable; /* Opened with O_DSYNC or O_SYNC. */
+    bool durable; /* True if the file was opened with O_DSYNC or O_SYNC. */
     /*
      * True for RocksDB's info log. Writes to that file are never made to fail, because RocksDB
      * asserts that they succeed.
@@ -70,8 +71,9 @@ void layer_stop(void)
 /* ---- faults -------------------------------------------------------------------------------- */
 
 /*
- * Counts a call and returns true if the fault should be injected into it. The call then fails or,
- * if fault->error is 0, transfers fewer bytes than requested. The caller must hold the lock.
+ * Counts a file system call and returns true if the fault should be injected into that call. If
+ * fault->error is 0, the call must then transfer fewer bytes than requested. Otherwise the call
+ * must fail. The caller must hold layer_lock.
  */
 static bool fault_fires(enum call call, const struct open_file *file)
 {
@@ -105,7 +107,10 @@ bool layer_should_fail(enum call call)
     return true;
 }
 
-/* Exits the process if a kill fault is due. Called under the lock before each operation. */
+/*
+ * Exits the process if the injected fault is a kill and the journal has reached the chosen
+ * operation. Called with layer_lock held before each file operation.
+ */
 static void exit_if_kill_due(void)
 {
     const struct fault *fault = &layer_journal->fault;
@@ -126,8 +131,8 @@ static void record_step(enum op_kind kind, uint64_t step)
 {
     (void)pthread_mutex_lock(&layer_lock);
     /*
-     * A resumed run repeats steps that the previous process already reported, so record only new
-     * ones.
+     * A resumed run repeats workload steps that the previous process already reported, so record
+     * only new steps.
      */
     if (layer_journal != NULL &&
         step > *(kind == OP_TRY ? &layer_journal->tried : &layer_journal->acked)) {
@@ -250,7 +255,8 @@ static void record_open(int fd, int flags, bool existed, off_t old_bytes,
         op->file = file.file;
         layer_set_names(op, place, NULL);
     } else if (!journal_find(layer_journal, st.st_dev, st.st_ino, &file.file)) {
-        return; /* This is the parent of the watched directory. */
+        /* This descriptor refers to the parent of the directory whose operations are recorded. */
+        return;
     }
     if (existed && (flags & O_TRUNC) != 0 && old_bytes > 0) {
         struct op *op = layer_record(OP_RESIZE, NULL, 0);
@@ -284,8 +290,8 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If a kill fault is due, exit before opening the file, because the operation is
-             * recorded only after the open.
+             * If the injected fault is a kill at this operation, exit before opening the file,
+             * because the operation is recorded only after the file has been opened.
              */
             exit_if_kill_due();
         }
@@ -298,7 +304,10 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     return fd;
 }
 
-/* Extracts the mode argument, which is present only with O_CREAT or O_TMPFILE. */
+/*
+ * Extracts the mode argument of an open() call. That argument is present only with O_CREAT or
+ * O_TMPFILE.
+ */
 #define MODE_OF(flags, last)                          \
     __extension__({                                   \
         mode_t mode_ = 0;                             \
@@ -331,7 +340,9 @@ int openat64(int dir_fd, const char *path, int flags, ...)
     return do_open(dir_fd, path, flags, MODE_OF(flags, flags));
 }
 
-/* Fortified code calls these variants when the flags are not a constant. */
+/*
+ * Code built with _FORTIFY_SOURCE calls these variants of open() when the flags are not a constant.
+ */
 int __open_2(const char *path, int flags);
 int __openat_2(int dir_fd, const char *path, int flags);
 
@@ -360,7 +371,10 @@ int close(int fd)
     return (int)syscall(SYS_close, fd);
 }
 
-/* closedir() and fclose() close a descriptor without calling the interposed close(). */
+/*
+ * closedir() and fclose() must be intercepted too, because they close a descriptor without calling
+ * this file's replacement for close().
+ */
 int closedir(DIR *dir)
 {
     int (*next)(DIR *) = (int (*)(DIR *))dlsym(RTLD_NEXT, "closedir");
@@ -422,7 +436,10 @@ ssize_t pread64(int fd, void *dst, size_t len_bytes, off64_t offset)
     return do_pread(fd, dst, len_bytes, offset);
 }
 
-/* Fortified variants of read() and pread(). dst_bytes is the buffer size known to the compiler. */
+/*
+ * Variants of read() and pread() used by code built with _FORTIFY_SOURCE. dst_bytes is the buffer
+ * size known to the compiler.
+ */
 ssize_t __read_chk(int fd, void *dst, size_t len_bytes, size_t dst_bytes);
 ssize_t __pread_chk(int fd, void *dst, size_t len_bytes, off_t offset, size_t dst_bytes);
 
@@ -469,8 +486,8 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     }
     if (file != NULL && allowed > 0) {
         /*
-         * Part of a failed write may reach the disk, so it is recorded in the journal but not
-         * performed.
+         * Part of a failed write may reach the disk, so the write is recorded in the journal,
+         * although it is not performed on the real file.
          */
         op = layer_record(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
@@ -505,7 +522,10 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
     return do_write(fd, data, len_bytes, offset);
 }
 
-/* Writes each buffer to a watched file separately. A power cut could split the write anyway. */
+/*
+ * If the file's operations are being recorded, writes each buffer separately. A power cut could
+ * split the write anyway.
+ */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
 {
     ssize_t total = 0;
@@ -557,8 +577,9 @@ int ftruncate64(int fd, off64_t size_bytes)
 }
 
 /*
- * Allocates only the last byte of the range. Holes are faster and read the same as reserved blocks,
- * and a full disk is only simulated.
+ * Allocates only the last byte of the requested range and leaves the rest as a hole. A hole is
+ * faster to create and reads the same as allocated blocks. Real allocation is unnecessary, because
+ * a full disk is only simulated.
  */
 static int reserve(int fd, int mode, off_t offset, off_t len_bytes)
 {
@@ -598,8 +619,9 @@ int posix_fallocate(int fd, off_t offset, off_t len_bytes)
 /* ---- syncing --------------------------------------------------------------------------------- */
 
 /*
- * Waits for the writeback of a watched file, and makes the file durable if is_sync is set. As on
- * Linux, a failure is reported only once, and no later call writes the lost data.
+ * Simulates waiting for the writeback of a file whose operations are being recorded, and makes the
+ * file durable if is_sync is set. As on Linux, a failure is reported only once, and no later call
+ * writes the lost data.
  */
 static int wait_for_writeback(int fd, bool is_sync)
 {

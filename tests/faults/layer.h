@@ -2,8 +2,9 @@
  * Interposes on libc's file functions to record operations and inject faults.
  *
  * The definitions in layer.c take precedence over those of libc, even for libraries loaded later,
- * so the code under test needs no changes. Calls outside the watched directory, and calls before
- * layer_start(), are passed through unchanged. Each child process calls layer_start() itself.
+ * so the code under test needs no changes. Calls on files outside the watched directory
+ * (journal->root), and calls before layer_start(), are forwarded to libc unchanged. Each child
+ * process calls layer_start() itself.
  */
 #ifndef METASTORE_TESTS_FAULTS_LAYER_H
 #define METASTORE_TESTS_FAULTS_LAYER_H
@@ -11,23 +12,26 @@
 #include "tests/faults/image.h"
 #include "tests/faults/journal.h"
 
-/* Exit status of a process that a fault terminated to simulate SIGKILL. */
+/* Exit status of a process that exits because an injected fault simulates SIGKILL. */
 #define LAYER_KILLED 99
 
 /*
- * Starts recording calls under journal->root and injecting journal->fault. `image` must model the
- * disk as of the start of the journal. The image supplies a file's real content after a failed
- * fsync.
+ * Starts recording the file operations under the directory journal->root, and starts injecting
+ * journal->fault. `image` must model the disk as it was when the journal began. The layer takes a
+ * file's real content from `image` after a failed fsync.
  */
 void layer_start(struct journal *journal, struct image *image);
 
 /* Stops recording and stops injecting file and allocation faults. */
 void layer_stop(void);
 
-/* Records that the workload is starting a step. */
+/* Records in the journal that the workload is starting the given step of its script. */
 void layer_try(uint64_t step);
 
-/* Records that the workload has completed a step. The step must survive any later failure. */
+/*
+ * Records in the journal that the workload has completed the given step of its script. The effects
+ * of that step must survive any later failure.
+ */
 void layer_ack(uint64_t step);
 
 /* Returns true if the current allocation should fail. Called by heap.c. */

@@ -13,10 +13,16 @@
 
 #include "tests/faults/journal.h"
 
-extern struct journal *layer_journal; /* NULL while the layer is inactive. */
+/*
+ * The journal in which file operations are recorded, or NULL while the fault injection layer is
+ * inactive.
+ */
+extern struct journal *layer_journal;
 extern pthread_mutex_t layer_lock;
 
-/* A path, split into its directory's file number and its last component. */
+/*
+ * A path, split into the number that identifies its parent directory and the path's last component.
+ */
 struct layer_location {
     uint32_t dir;
     const char *name;
@@ -25,10 +31,16 @@ struct layer_location {
 /* Resolves a path to a location. Returns false if the path is outside the watched directory. */
 bool layer_locate(int dir_fd, const char *path, struct layer_location *out);
 
-/* Counts a call. If the call should fail, sets errno and returns true. */
+/*
+ * Counts an intercepted call of the given kind. If the injected fault should make this call fail,
+ * sets errno and returns true.
+ */
 bool layer_should_fail(enum call call);
 
-/* Appends an operation to the journal. If a kill fault is due, exits the process first. */
+/*
+ * Appends a file operation to the journal. If a simulated SIGKILL is due, exits the process
+ * instead.
+ */
 struct op *layer_record(enum op_kind kind, const void *data, size_t len_bytes);
 
 /*

@@ -7,7 +7,8 @@
 #include "tests/faults/workload.h"
 
 extern const struct workload wal_direct_work;
-extern const struct workload wal_synced_work; /* The WAL on a file system without O_DIRECT. */
+/* Workload for the WAL on a file system without O_DIRECT. */
+extern const struct workload wal_synced_work;
 #if MS_ROCKSDB
 extern const struct workload rocks_log_work;
 #endif

@@ -24,9 +24,13 @@
 #include "tests/seed.h"
 
 #define EFFORT_DEFAULT 300
-#define JOBS_PER_CORE  4 /* More jobs than cores, because jobs spend much time waiting. */
-#define PROGRESS_S     30
-#define WORKLOADS_MAX  32
+/*
+ * Run more worker processes (jobs) than there are CPU cores, because each job spends much of its
+ * time waiting.
+ */
+#define JOBS_PER_CORE 4
+#define PROGRESS_S    30
+#define WORKLOADS_MAX 32
 
 struct arguments {
     uint64_t effort;
@@ -59,7 +63,10 @@ static void usage(void)
 static const char *const part_names[SWEEP_PARTS] = {
     [SWEEP_CUTS] = "cuts", [SWEEP_KILLS] = "kills", [SWEEP_FAILURES] = "failures"};
 
-/* Enables the named part. Returns false if the name is unknown. */
+/*
+ * Enables the part of the test that `name` identifies: cuts, kills or failures. Returns false if
+ * the name is unknown.
+ */
 static bool parse_part(struct arguments *arguments, const char *name)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {
@@ -71,7 +78,10 @@ static bool parse_part(struct arguments *arguments, const char *name)
     return false;
 }
 
-/* Selects the named kind of call. Returns false if the name is unknown. */
+/*
+ * Selects, by name, the kind of call into which failures are injected. Returns false if the name is
+ * unknown.
+ */
 static bool parse_call(struct arguments *arguments, const char *name)
 {
     for (enum call call = 0; call < CALL_COUNT; call++) {
@@ -83,7 +93,7 @@ static bool parse_call(struct arguments *arguments, const char *name)
     return false;
 }
 
-/* Enables all parts if none was selected. */
+/* Enables all parts of the test (cuts, kills and failures) if --part was not given. */
 static void default_parts(struct arguments *arguments)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {
@@ -192,7 +202,10 @@ static void add(struct tally *to, const struct tally *tally)
     to->bad += tally->bad;
 }
 
-/* A process that runs one shard of a workload. The struct is in shared memory. */
+/*
+ * A process that runs one shard (a share of the test cases) of a workload. This struct is in shared
+ * memory.
+ */
 struct job {
     pid_t pid; /* 0 if the job has not started. */
     struct ms_instant began;
@@ -245,7 +258,7 @@ static void begin_job(struct round *round, size_t number)
     round->running++;
 }
 
-/* Sums the tallies of a workload's shards. Returns true if all shards have finished. */
+/* Sums the statistics of all shards of a workload. Returns true if all shards have finished. */
 static bool sum_up(const struct round *round, const struct job *first, struct tally *out)
 {
     bool have_ended = true;

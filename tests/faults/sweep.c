@@ -1,6 +1,7 @@
 /*
- * Cuts the power at every operation, kills the process before every operation, and fails the nth
- * call of every kind for increasing n.
+ * Runs a workload with three kinds of faults: a simulated power cut at every file operation, a
+ * process kill before every file operation, and a failure of the nth call of each kind, for
+ * increasing n.
  */
 #include "tests/faults/sweep.h"
 
@@ -25,9 +26,9 @@
 #define CUTS_PER_POINT 4
 
 /*
- * After about one in CUTS_PER_RESUME power cuts, the script is resumed, and about CUTS_AFTER_RESUME
- * more power cuts are simulated in the resumed run. CUTS_AFTER_KILL is the corresponding number for
- * a run that resumes after a kill.
+ * After about one in CUTS_PER_RESUME power cuts, the workload's script is resumed. About
+ * CUTS_AFTER_RESUME more power cuts are then simulated in the resumed run. In a run that resumes
+ * after a process kill, about CUTS_AFTER_KILL power cuts are simulated.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
@@ -43,14 +44,15 @@ struct run {
     const struct workload *workload;
     const struct sweep_options *options;
     struct journal *journal;
-    struct journal *second; /* Journal of the run that resumes after a cut. */
+    struct journal *second; /* Journal of the run that resumes after a simulated power cut. */
     struct tally *tally;
     uint64_t random;
     struct place live; /* Directories in which the script runs. */
     struct place cut;  /* Directories left by a simulated power cut. */
     const char *part;
     /*
-     * If true, each run with a failing call starts from the files of a run that was killed halfway.
+     * If true, each run with an injected call failure starts from the files left by a process that
+     * was killed halfway through the script.
      */
     bool half_way;
 };
@@ -78,7 +80,7 @@ static void make_dir(const char *path)
     }
 }
 
-/* Replaces both directories with empty ones. */
+/* Replaces the workload's data directory and memory directory with empty directories. */
 static void reset_directories(const struct place *place)
 {
     remove_tree(place->data);
@@ -199,8 +201,8 @@ static enum cut draw_cut(struct run *run)
 }
 
 /*
- * Simulates a power cut during the image's last operation, then reopens and checks the resulting
- * directory.
+ * Simulates a power cut during the last file operation that was applied to the disk image. Then
+ * reopens and checks the resulting directory.
  */
 static bool cut_here(struct run *run, struct journal *journal, struct image *image, enum cut cut)
 {
@@ -373,9 +375,14 @@ static bool sweep_kills(struct run *run)
 
 struct failure {
     enum call call;
-    int error; /* errno to fail with, or 0 for a short read or write. */
+    /*
+     * The errno value that the call fails with, or 0 to make a read or write transfer fewer bytes
+     * than requested.
+     */
+    int error;
     bool persistent;
-    bool must_succeed; /* The code must retry the call, so the run must succeed. */
+    /* True if the code under test must retry the failed call, so that the run must succeed. */
+    bool must_succeed;
 };
 
 static const struct failure failures[] = {
@@ -461,8 +468,9 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * Prepares the directories for a run with a failing call. The directories are either empty or left
- * by a process that was killed halfway. The second case lets calls fail during recovery too.
+ * Prepares the directories for a run with an injected call failure. The directories are either
+ * empty or contain the files of a process that was killed halfway through the script. Starting from
+ * such files lets calls fail during recovery too.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -486,7 +494,8 @@ static struct image *begin_failing(struct run *run)
 }
 
 /*
- * Runs the workload with the nth call failing. Sets *fired if the run made at least nth such calls.
+ * Runs the workload and makes the nth call of the kind given by `failure` fail. Sets *fired if the
+ * run made enough calls of that kind to trigger the failure.
  */
 static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *fired)
 {
@@ -531,7 +540,10 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
-    /* Persistent failures cost more, because the code waits for them to clear. */
+    /*
+     * Runs with a persistent failure use more of the effort budget, because the code under test
+     * waits for the failure to clear.
+     */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
     bool good = true;
@@ -616,7 +628,10 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     (void)snprintf(run.cut.data, sizeof(run.cut.data), "%s/cut", options->scratch);
     (void)snprintf(run.cut.memory, sizeof(run.cut.memory), "%s/cut-memory", options->scratch);
     *tally = (struct tally){0};
-    /* sweep_cuts() always runs, because it also counts the operations. */
+    /*
+     * sweep_cuts() runs even if power cuts were not selected, because it also counts the workload's
+     * file operations.
+     */
     (void)(sweep_cuts(&run) && (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
            (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));
     remove_tree(run.live.data);

@@ -18,16 +18,25 @@ enum sweep_part {
 };
 
 struct sweep_options {
-    bool parts[SWEEP_PARTS]; /* Parts to run. */
-    enum call call;          /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
+    /* True for each part of the test (power cuts, kills, failing calls) that should run. */
+    bool parts[SWEEP_PARTS];
+    enum call call; /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
     /*
-     * Effort budget per part, measured in how often a workload of cost 1 may reopen its files. 0
-     * means unlimited.
+     * Effort budget for each part of the test, or 0 for unlimited. The budget is the number of
+     * times that a workload whose `cost` is 1 may reopen its files.
      */
     uint64_t effort;
-    uint64_t shards; /* Number of processes that share the workload's kills and failures. */
-    uint64_t shard;  /* This process's shard. Shard 0 also runs the power cuts. */
+    /*
+     * Number of processes (shards) among which the workload's runs with kills and failing calls are
+     * divided.
+     */
+    uint64_t shards;
+    /*
+     * Number of this process among the processes that share the workload. Process 0 also simulates
+     * the power cuts.
+     */
+    uint64_t shard;
     bool stop_at_first_failure; /* Stop a workload at its first failure. */
     const char *scratch;        /* An empty directory. The files of failed runs are kept in it. */
 };
@@ -42,16 +51,17 @@ struct tally {
     uint64_t failures;    /* Runs with a failing system call. */
     uint64_t allocations; /* Runs with a failing allocation. */
     /*
-     * Estimated number of runs with a failing call across all shards, assuming that no run is
-     * skipped.
+     * Estimated number of runs with an injected call failure, summed over all processes that share
+     * the workload. The estimate assumes that no run is skipped.
      */
     uint64_t expected;
     uint64_t bad;
 };
 
 /*
- * Runs the selected parts on a workload and updates *tally as it goes. Returns false if a violation
- * was found. Each violation is printed with the seed that reproduces it.
+ * Runs the selected parts of the test (power cuts, kills, failing calls) on a workload, and updates
+ * *tally along the way. Returns false if a violation was found. Each violation is printed with the
+ * seed that reproduces it.
  */
 bool sweep(const struct workload *workload, const struct sweep_options *options,
            struct journal *journal, struct journal *second, struct tally *tally);

@@ -15,15 +15,20 @@
 
 /* The directories of a workload. Both must exist. */
 struct place {
-    char data[512];   /* Watched directory on the simulated disk. */
+    /*
+     * Directory on the simulated disk. The fault injection layer records the file operations under
+     * this directory.
+     */
+    char data[512];
     char memory[512]; /* Directory in memory, which a power cut empties. */
-    bool crashed;     /* The previous process in these directories crashed. */
+    bool crashed;     /* True if the previous process that used these directories crashed. */
 };
 
 struct workload {
     const char *name;
-    bool no_direct_io;  /* Simulate a file system without O_DIRECT. */
-    bool in_memory;     /* place.data is in memory, so power cuts are not tested. */
+    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
+    /* True if the data directory (place.data) is in memory. Power cuts are then not tested. */
+    bool in_memory;
     unsigned cost;      /* Relative cost of reopening the workload's files once. */
     unsigned last_step; /* Number of the script's last step. */
 
@@ -34,8 +39,9 @@ struct workload {
     int (*run)(const struct place *place, struct ms_err *err);
 
     /*
-     * Opens the existing files and sets *step to the step that they correspond to. If they match no
-     * step, returns false and writes the reason to `why` (WHY_BYTES).
+     * Opens the existing files and sets *step to the script step that their contents correspond to.
+     * If the files match no step, returns false and writes the reason to `why`, a buffer of
+     * WHY_BYTES bytes.
      */
     bool (*check)(const struct place *place, uint64_t acked, uint64_t *step, char *why);
 };

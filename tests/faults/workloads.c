@@ -9,7 +9,7 @@
 #include "tests/faults/received_work.h"
 #include "tests/faults/snapshot_work.h"
 
-/* Ordered from longest to shortest, because the workloads run in parallel. */
+/* The workloads run in parallel, so they are ordered by running time, longest first. */
 // clang-format off
 const struct workload *const workloads[] = {
     &node_work,

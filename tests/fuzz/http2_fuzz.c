@@ -1,6 +1,6 @@
 /*
- * Fuzzes the HTTP/2 server with arbitrary frames. The handler responds immediately, later, in
- * chunks or never. No request state may remain after the connection closes.
+ * Fuzzes the HTTP/2 server with arbitrary frames. The test's request handler responds immediately,
+ * later, in chunks or never. No request state may remain after the connection closes.
  *
  * The first input byte selects whether the client reads responses. Each following frame has one
  * byte each for type, flags, stream id and payload length, and then the payload.
@@ -148,7 +148,10 @@ static void start(void)
     require(http_listen(server, fd) == MS_OK);
 }
 
-/* Runs one event loop iteration, then responds to the oldest call unless it is streaming. */
+/*
+ * Runs one event loop iteration, then responds to the oldest pending call unless that call is
+ * streaming.
+ */
 static void run_iteration(int fd, bool reads)
 {
     char bytes[4096];

@@ -2,8 +2,8 @@
  * Fuzzes watch and lease keep-alive streams while keys change. No stream state may remain after the
  * client disconnects.
  *
- * The first input byte selects the gRPC method. Each following step has one byte for the action,
- * one byte for the data length, and then the data.
+ * The first input byte selects the gRPC method. The remaining input is a sequence of steps. Each
+ * step has one byte for the action, one byte for the data length, and then the data.
  */
 #include <netinet/tcp.h>
 

@@ -2,8 +2,8 @@
  * Fuzzes the protobuf and JSON codecs of the etcd API. Any accepted message must survive a round
  * trip through both encodings.
  *
- * Input byte 0 selects the call. Byte 1 selects its request (even) or response (odd). Byte 2
- * selects protobuf (even) or JSON (odd). The remaining bytes are the message.
+ * Input byte 0 selects the gRPC method. Byte 1 selects the method's request (even) or response
+ * (odd). Byte 2 selects protobuf (even) or JSON (odd). The remaining bytes are the message.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -24,7 +24,7 @@ struct sim_client {
     bool accepted; /* True if any node has accepted the proposal. */
     struct machine_command command;
     struct lin_operation operation;
-    raft_index floor; /* The cluster's commit index when the read began. */
+    raft_index floor; /* The cluster's commit index when the client's current read began. */
     raft_index read_index;
     struct raft_read_id read;
     /* The last revision seen on any key, used to build preconditions that may hold. */
@@ -296,12 +296,13 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state)
 {
     if (state->id.client_id != node->read_client_id) {
-        return; /* The request was made before this node restarted. */
+        /* Ignore the result, because the ReadIndex request was made before this node restarted. */
+        return;
     }
     if (state->id.seq == node->renew_seq) {
         /*
-         * A quorum confirmed leadership as of the time of the request, so the leader lease is
-         * counted from that time.
+         * A quorum confirmed leadership as of the time when the ReadIndex request was made, so the
+         * leader lease is counted from that time.
          */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =
@@ -336,7 +337,10 @@ void clients_renew_lease(struct sim *sim, struct sim_node *node)
     node->renew_asked_at = clock;
     node->renew_term = node->basic.term;
     (void)raft_read_index(node->raft,
-                          /* A failed renewal is retried on a later tick. */
+                          /*
+                           * If this request to renew the leader lease fails, a later tick retries
+                           * it.
+                           */
                           (struct raft_read_id){node->read_client_id, node->renew_seq});
     node_refresh_status(sim, node);
 }

@@ -76,7 +76,7 @@ struct disk {
     struct machine snapshot; /* The latest snapshot. snapshot.applied is 0 if there is none. */
 };
 
-/* Writes the oldest record to the disk and frees the record. */
+/* Writes the oldest record in `records` to the disk and frees that record. */
 void disk_write(struct disk *disk, struct record_list *records);
 /* Discards all pending records. */
 void disk_lose(struct record_list *records);

@@ -76,8 +76,8 @@ static enum fault draw_fault(struct sim *sim)
 static void campaign(struct sim *sim, struct sim_node *node)
 {
     /*
-     * Never force a campaign in lease mode, because it would not wait for the leader lease to
-     * expire.
+     * Never force a campaign when leader leases are enabled, because a forced campaign would not
+     * wait for the current lease to expire.
      */
     if (node->raft == NULL || sim->profile.lease) {
         return;

@@ -14,7 +14,7 @@
 
 /*
  * An entry that some node has created. By Raft's log matching property, the entry's index and term
- * also identify all earlier entries.
+ * also determine all earlier entries in the log.
  */
 struct known_entry {
     raft_index index; /* 0 marks a free slot. */
@@ -88,7 +88,7 @@ static uint64_t digest_ids(const struct raft_ids *ids, uint64_t salt)
     for (size_t i = 0; i < ids->count; i++) {
         uint64_t salted[2] = {ids->ids[i], salt};
 
-        /* Addition makes the hash independent of the order of ids. */
+        /* Adding up the digests makes the hash independent of the order of the node ids. */
         sum += check_digest(salted, sizeof(salted));
     }
     return sum;
@@ -121,7 +121,7 @@ bool check_change_between(const struct sim_node *node, raft_index applied, raft_
 
 /*
  * Checks that a leader proposes a membership change only after applying the previous change.
- * Otherwise the majorities might not overlap.
+ * Otherwise the majorities of the old and new configurations might not overlap.
  */
 static void check_change(const struct sim_node *node, const struct raft_entry *entry)
 {
@@ -275,9 +275,9 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 }
 
 /*
- * Returns true if the node has a committed membership change that it has not applied. Ignores
- * entries whose term differs from that of the committed entry at the same index, because the core
- * is about to replace them.
+ * Returns true if the node's log has a committed membership change that the node has not applied.
+ * An entry is ignored if its term differs from the term of the committed entry at the same index,
+ * because the Raft core is about to replace such an entry.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {
@@ -460,8 +460,8 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     }
     if (message->term <= node->forgotten_term) {
         /*
-         * For this term, only the vote of the previous machine with this node id counts, and no
-         * other candidate can still win the election.
+         * Skip the check for a double vote. In this term, only the vote cast by the previous
+         * machine with this node id counts, and no other candidate can still win the election.
          */
         return;
     }
@@ -478,8 +478,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     raft_term own_term = 0;
 
     /*
-     * Skip the check if a later term is on disk, because the same batch may have replaced the
-     * entry.
+     * Skip the check if a later term is on disk, because the write batch that stored that term may
+     * also have replaced the acknowledged entry.
      */
     if (message->index <= node->disk.log.base_index || node->disk.hard.term > message->term) {
         return;

@@ -93,7 +93,10 @@ static void attach_hard(struct journal *journal, struct record *record)
     }
 }
 
-/* Builds the next record of a write. Returns NULL if all of the write's records have been sent. */
+/*
+ * Builds the next log record for a pending write. Returns NULL if all records of that write have
+ * been sent to storaged.
+ */
 static struct record *next_record(struct journal *journal, struct write *write, size_t max_entries)
 {
     const struct raft_slice *entries = &write->message.entries;
@@ -153,7 +156,11 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
             added++;
         }
         if (added >= max_records) {
-            break; /* The next call determines whether this write is complete. */
+            /*
+             * The next call to journal_send() determines whether all records of this write have
+             * been sent.
+             */
+            break;
         }
         write->last_seq = journal->sent_seq;
         journal->unsent = STAILQ_NEXT(write, next);
@@ -164,8 +171,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * Returns true if the disk's last entry or snapshot came from this write. Stores the number of its
- * entries on disk in *entries.
+ * Returns true if `write` contains the entry or snapshot with index `last` and term `term`, at
+ * which the disk's log ends. Sets *entries to the number of entries of `write` that are on disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {

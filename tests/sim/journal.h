@@ -15,12 +15,16 @@
 
 struct write {
     STAILQ_ENTRY(write) next;
-    /* The MsgStorageAppend, which this struct owns. Unused if conf_index is set. */
+    /*
+     * The MsgStorageAppend message to write, which this struct owns. Unused if conf_index is
+     * nonzero.
+     */
     struct raft_message message;
-    raft_index conf_index; /* Index of the configuration to write, or 0. */
+    /* Log index of the membership change whose configuration is to be written, or 0. */
+    raft_index conf_index;
     struct raft_conf_state conf;
     bool snapshot_sent;
-    size_t sent; /* Number of entries already sent. */
+    size_t sent; /* Number of this write's entries that have already been sent to storaged. */
     /*
      * Sequence number of the write's last record. The write is durable once that record is durable.
      */
@@ -30,14 +34,17 @@ struct write {
 STAILQ_HEAD(write_list, write);
 
 struct journal {
-    struct write_list writes; /* Oldest first. */
-    struct write *unsent;     /* The first write that has not been sent completely. */
+    struct write_list writes; /* The pending writes, oldest first. */
+    /* The first write whose records have not all been sent to storaged. */
+    struct write *unsent;
     uint64_t sent_seq;
     uint64_t durable_seq;
-    struct raft_hard_state latest; /* Hard state of the latest write processed. */
-    struct raft_hard_state sent;   /* Hard state last put into a record. */
-    struct raft_hard_state acked;  /* Hard state last reported as durable. */
-    raft_index sent_last;          /* Last log index after all sent records are written. */
+    struct raft_hard_state latest; /* Hard state of the most recently processed write. */
+    /* The hard state that was most recently put into a log record. */
+    struct raft_hard_state sent;
+    struct raft_hard_state acked; /* The hard state that was most recently reported as durable. */
+    /* The index at which the log will end once storaged has written all records sent to it. */
+    raft_index sent_last;
     raft_index acked_last;
     raft_term acked_last_term;
 };
@@ -62,13 +69,13 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* Determines which writes must be resent after storaged has restarted. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*
- * Returns the highest index up to which the disk's log is final. Later entries may be about to be
- * replaced by entries of a later term or by a snapshot.
+ * Returns the highest index up to which the entries on disk will not be replaced. Entries after
+ * that index may be about to be replaced by entries of a later term or by a snapshot.
  */
 raft_index journal_settled(const struct journal *journal);
 /*
- * Removes and returns the oldest write if it is durable, or returns NULL. The caller must destroy
- * the write.
+ * Removes and returns the oldest pending write if that write is durable. Otherwise returns NULL.
+ * The caller must free the write with journal_destroy_write().
  */
 struct write *journal_done(struct journal *journal);
 

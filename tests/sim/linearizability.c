@@ -1,5 +1,6 @@
 /*
- * Splits a history by key, searches each part for a linearization, and explains any violation.
+ * Splits a history by key, searches each key's operations for a linearization, and explains any
+ * violation.
  */
 #include "tests/sim/linearizability.h"
 
@@ -197,12 +198,18 @@ static void report_violation(struct lin_report *report, const char *what,
 static void check_revisions(const struct lin_operation *const *sorted, size_t count,
                             struct lin_report *report)
 {
-    /* Of the writes with a lower revision, the one that was invoked last. */
+    /*
+     * Among the writes whose revision is lower than the revision being checked, the write that was
+     * invoked last.
+     */
     const struct lin_operation *latest = NULL;
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        /* Of the operations with this revision, the one that returned first. */
+        /*
+         * Among the operations that have the revision being checked, the operation that returned
+         * first.
+         */
         const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
@@ -278,9 +285,9 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Returns true if the operation had no effect, so that it may be removed when the counterexample is
- * shrunk. A write must stay, because a read of its value would otherwise look invalid. Only the
- * write's response may be dropped.
+ * Returns true if the operation had no effect, so that it may be removed when a counterexample is
+ * shrunk. A write cannot be removed, because a read of its value would then look invalid. Shrinking
+ * may drop only a write's response.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -289,8 +296,8 @@ static bool is_read_only(const struct lin_operation *operation)
 }
 
 /*
- * Builds the history as of `instant` in shrink->attempt, and returns its length. Operations that
- * had not returned by then become pending.
+ * Builds the history as of the time `instant` in shrink->attempt, and returns the history's length.
+ * Operations that had not returned by then become pending (they have no response).
  */
 static size_t history_at(const struct shrink *shrink, uint64_t instant)
 {
@@ -326,7 +333,11 @@ static void shrink_end(struct shrink *shrink)
     size_t count;
 
     if (returns == NULL) {
-        return; /* Skip this shrinking step, which only makes the explanation shorter. */
+        /*
+         * Skip this attempt to shrink the counterexample. Shrinking only makes the explanation
+         * shorter.
+         */
+        return;
     }
     for (size_t i = 0; i < shrink->count; i++) {
         if (shrink->operations[i].outcome != LIN_UNKNOWN) {
@@ -354,9 +365,10 @@ static void shrink_end(struct shrink *shrink)
 }
 
 /*
- * Builds a history without the responses of `count` operations starting at `first`, and returns its
- * length. Read-only operations in that range are removed. Writes become pending and keep their
- * revision only if keep_revisions is set.
+ * Builds a copy of the history without the responses of the `count` operations that start at
+ * `first`, and returns the copy's length. Read-only operations in that range are removed. Writes in
+ * that range become pending (they have no response), and keep their revisions only if
+ * keep_revisions is set.
  */
 static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bool keep_revisions)
 {
@@ -407,8 +419,8 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * Try with and without the revisions of the writes, because either search may reach
-                 * its limit.
+                 * Try the shortened history both with and without the revisions of the affected
+                 * writes, because either search may reach its limit.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);
@@ -421,8 +433,8 @@ static void shrink_responses(struct shrink *shrink)
 }
 
 /*
- * Returns true if a GET returned the value of this pending write, so that the explanation must list
- * the write.
+ * Returns true if a GET returned the value of this pending write (a write without a response). The
+ * explanation of a violation must list such a write.
  */
 static bool is_shown(const struct shrink *shrink, const struct lin_operation *operation)
 {
@@ -445,7 +457,7 @@ static void explain(struct lin_report *report, struct shrink *shrink)
     size_t hidden = 0;
 
     shrink_end(shrink);
-    do { /* Repeat, because each removal can make further removals possible. */
+    do { /* Repeat the shrinking, because each removal can make further removals possible. */
         before = shrink->count;
         shrink_responses(shrink);
     } while (shrink->count < before);

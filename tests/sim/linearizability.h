@@ -2,9 +2,9 @@
  * Linearizability checker for recorded client histories.
  *
  * The checker uses the search of Wing and Gong (JPDC 1993) with Lowe's memoization of visited
- * states (CPE 2017). It checks one key at a time, because a history is linearizable if each
- * register's part of it is (Herlihy and Wing, TOPLAS 1990, 3.3). Revisions are global, so their
- * order is also checked across keys.
+ * states (CPE 2017). It checks one key at a time, because a history is linearizable if the
+ * operations on each register are linearizable (Herlihy and Wing, TOPLAS 1990, 3.3). Revisions are
+ * global, so their order is also checked across keys.
  *
  * The model is a set of registers with conditional operations. Ranges, transactions and leases are
  * not supported. The history may be simulated or real. The checker keeps no state between calls.
@@ -52,8 +52,8 @@ struct lin_operation {
     enum lin_outcome outcome;
     uint64_t key; /* Any number that identifies the key. */
     /*
-     * The value written by a PUT, or read by a successful GET. Unique values per key make the check
-     * stronger and faster.
+     * The value written by a PUT, or read by a successful GET. The check is stronger and faster if
+     * no value is written to the same key twice.
      */
     uint64_t value;
     uint64_t expected; /* The revision required by LIN_IF_REVISION. */
@@ -63,9 +63,10 @@ struct lin_operation {
      */
     uint64_t revision;
     uint64_t invoked;
-    uint64_t returned; /* Must not be before `invoked`. Ignored for LIN_UNKNOWN. */
-    uint64_t client;   /* Client number, used only in the report. */
-    uint64_t tag;      /* Caller-defined reference for the report, such as a node, line or index. */
+    /* Time at which the response arrived. Must not be before `invoked`. Ignored for LIN_UNKNOWN. */
+    uint64_t returned;
+    uint64_t client; /* Client number, used only in the report. */
+    uint64_t tag;    /* Caller-defined reference for the report, such as a node, line or index. */
 };
 
 enum lin_result {
@@ -76,8 +77,9 @@ enum lin_result {
 
 /* Search limits. A value of 0 selects the default. */
 struct lin_limits {
-    size_t states_max;  /* Maximum visited states stored per key. Each uses 44 bytes. */
-    uint64_t steps_max; /* Maximum operations tried per key. */
+    /* Maximum number of visited search states that are stored per key. Each state uses 44 bytes. */
+    size_t states_max;
+    uint64_t steps_max; /* Maximum number of times that the search tries an operation, per key. */
 };
 
 enum {

@@ -149,7 +149,7 @@ static int by_invocation(const void *a, const void *b)
     const struct lin_item *right = b;
     int order = order_of(left->operation.invoked, right->operation.invoked);
 
-    /* Break ties by input position, so that the search is deterministic. */
+    /* Break ties by the operations' positions in the input, so that the search is deterministic. */
     return order != 0 ? order : order_of(left->place, right->place);
 }
 
@@ -204,9 +204,9 @@ static void number_values(struct lin_items *items, uint64_t *values)
 }
 
 /*
- * If only one PUT wrote a value, assigns to that PUT the revision that a GET returned with the
- * value. The search then need not try other revisions for that PUT. `found` is scratch space with
- * one element per value number.
+ * If only one PUT wrote a value, and a GET returned that value with a revision, assigns the
+ * revision to the PUT. The search then does not need to try other revisions for that PUT. `found`
+ * is scratch space with one element for each value numbered by number_values().
  */
 static void bind_revisions(struct lin_items *items, struct binding *found)
 {
@@ -288,7 +288,10 @@ static void collect_mentions(struct lin_items *items)
     }
 }
 
-/* Returns true if two pending operations differ only in their invocation time. */
+/*
+ * Returns true if two pending operations (operations without a response) differ only in their
+ * invocation time.
+ */
 static bool are_equivalent(const struct lin_item *a, const struct lin_item *b)
 {
     return a->operation.kind == b->operation.kind &&
@@ -298,7 +301,10 @@ static bool are_equivalent(const struct lin_item *a, const struct lin_item *b)
             a->operation.expected == b->operation.expected);
 }
 
-/* Returns the previous pending item that is equivalent to `item`, or LIN_NOTHING. */
+/*
+ * Returns the closest earlier pending operation that differs from `item` only in its invocation
+ * time, or LIN_NOTHING if there is none.
+ */
 static uint32_t find_alike(const struct lin_items *items, const struct lin_item *item)
 {
     uint32_t number = item->prev;
@@ -342,7 +348,7 @@ static int by_named_revision(const void *a, const void *b)
     return order != 0 ? order : order_of(left->item, right->item);
 }
 
-/* Collects the revisions that completed items depend on. */
+/* Fills items->named with the revisions that completed operations depend on. */
 static void collect_named(struct lin_items *items)
 {
     for (uint32_t i = 0; i < items->count; i++) {

@@ -19,7 +19,8 @@
 /* The state of a key after a sequence of operations. */
 struct lin_state {
     bool present;
-    uint32_t value;    /* Value number; see struct lin_item. */
+    /* The number that preprocessing assigned to the key's value; see struct lin_item. */
+    uint32_t value;
     uint64_t revision; /* Revision of the last change, including a delete. */
 };
 
@@ -31,12 +32,23 @@ struct lin_hash {
 
 struct lin_item {
     struct lin_operation operation;
-    size_t place; /* Position in the input. */
+    size_t place; /* Position of the operation in the input array. */
     struct lin_hash hash;
-    uint32_t value; /* Value number, or 0 if no GET returned this value. */
-    /* Links in the list of completed or pending items that are not yet ordered. */
+    /*
+     * The number that preprocessing assigned to the operation's value, or 0 if no GET returned that
+     * value.
+     */
+    uint32_t value;
+    /*
+     * Links in a list of the operations that the search has not yet placed in its order. Completed
+     * and pending operations have separate lists.
+     */
     uint32_t next, prev;
-    uint32_t alike; /* The previous equivalent pending item, or LIN_NOTHING. */
+    /*
+     * The closest earlier pending operation that differs from this one only in its invocation time,
+     * or LIN_NOTHING.
+     */
+    uint32_t alike;
     bool ordered;
 };
 
@@ -52,7 +64,10 @@ struct lin_mention {
     bool of_put;
 };
 
-/* A completed item that must be ordered before the key's revision exceeds `revision`. */
+/*
+ * A completed operation that the search must place in its order before the key's revision exceeds
+ * `revision`.
+ */
 struct lin_named {
     uint64_t revision;
     uint32_t item;
@@ -64,7 +79,7 @@ struct lin_items {
     size_t count;
     struct lin_mention *mentions; /* Sorted by revision. */
     size_t mention_count;
-    /* The mentioned revisions for which it is unknown which write produced them. */
+    /* The revisions that appear in the history but cannot be attributed to a specific write. */
     struct lin_mention *open;
     size_t open_count;
     struct lin_named *named; /* Sorted by revision. */
@@ -76,8 +91,8 @@ struct lin_items {
 
 /* How an operation relates to a state of its key. */
 enum lin_fit {
-    LIN_FIT_NEVER,   /* The operation cannot run in this state, or is pending and would have no
-                        effect. */
+    /* The operation cannot run in this state, or it has no response and would have no effect. */
+    LIN_FIT_NEVER,
     LIN_FIT_NOTHING, /* The operation matches the state and does not change it. */
     LIN_FIT_CHANGE,  /* The operation matches the state and changes it. */
 };
@@ -91,14 +106,17 @@ int lin_items_init(struct lin_items *items, const struct lin_operation *operatio
 /* Frees the preprocessed data. */
 void lin_items_fini(struct lin_items *items);
 
-/* Returns whether the item can run in `state`, and whether it then changes the state. */
+/*
+ * Returns whether the operation `item` can run in `state`, and whether it then changes the state.
+ */
 enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *state);
 
 /*
  * Iterates over the revisions that a write could have after `state`. Set *choice to 0 before the
- * first call. Returns false when no candidates are left. For a write whose revision is unknown, the
- * candidates are the smallest higher revision that the history does not mention, and each mentioned
- * revision that the write could have produced.
+ * first call. Returns false when no candidates are left. A write whose revision is unknown has two
+ * kinds of candidates. One is the smallest revision above that of `state` that does not appear in
+ * the history. The others are the revisions that appear in the history and that the write could
+ * have produced.
  */
 bool lin_items_next_revision(const struct lin_items *items, const struct lin_item *item,
                              const struct lin_state *state, size_t *choice, uint64_t *revision);

@@ -1,6 +1,7 @@
 /*
  * Tests the checker on random histories. Histories produced by a real register must be accepted.
- * For small histories, valid or corrupted, the result must match a brute-force search.
+ * For small valid and corrupted histories, the checker's result must match that of a brute-force
+ * search.
  */
 #include "tests/sim/linearizability.h"
 
@@ -11,7 +12,7 @@
 #include "common/err.h"
 #include "tests/seed.h"
 
-static struct lin_report report; /* Static, because it is too large for the stack. */
+static struct lin_report report; /* This report is static because it is too large for the stack. */
 
 /* ---- histories ------------------------------------------------------------------------------- */
 
@@ -201,7 +202,11 @@ static void corrupt_history(uint64_t *random, size_t count)
 struct brute {
     const struct lin_operation *operations;
     size_t count;
-    uint64_t revision_max; /* Higher revisions cannot affect the result. */
+    /*
+     * Highest revision that the brute-force search tries. Higher revisions cannot affect the
+     * result.
+     */
+    uint64_t revision_max;
 };
 
 static bool brute_try(const struct brute *brute, uint32_t done, struct cell cell);
@@ -376,7 +381,10 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
 
     expect_accepted(2209, &limits);
     expect_accepted(2821, &limits);
-    /* For this seed, the search succeeds only if it postpones a pending write. */
+    /*
+     * For this seed, the search succeeds only if it retries with a pending write (a write without a
+     * response) moved to a later time.
+     */
     expect_accepted(41180, &limits);
 }
 

@@ -42,36 +42,66 @@ enum {
 
 /* The record of a visited node. Records are identified by their index in search.visits. */
 struct visit {
-    struct lin_hash hash; /* Hash of the state and of the completed items that are ordered. */
-    uint32_t next;        /* The next visit in the same bucket, or LIN_NOTHING. */
-    uint32_t item;        /* The item that led to this node, or LIN_NOTHING at the root. */
-    /* The last visit on the path to this node whose item is pending. It may be this visit. */
+    /*
+     * Hash of the key's state and of the set of completed operations that the search has ordered so
+     * far.
+     */
+    struct lin_hash hash;
+    uint32_t next; /* The next visit record in the same hash bucket, or LIN_NOTHING. */
+    /* The operation that led to this search node, or LIN_NOTHING at the root. */
+    uint32_t item;
+    /*
+     * The last visit on the path to this search node that was reached through a pending operation.
+     * This field may refer to the visit that contains it.
+     */
     uint32_t last_pending;
-    uint32_t previous_pending; /* The parent's last_pending. */
-    bool on_stack;             /* True while the node is on the search stack. */
-};
-
-/* A search node and its position among the candidate operations. */
-struct node {
-    struct lin_state state;   /* State of the key at this node. */
-    uint64_t earliest_return; /* Earliest return time of the completed items already tried. */
-    /* Length of search.trail before the operation that led to this node was added. */
-    size_t trail;
-    size_t named;   /* Number of leading elements of items.named that are already ordered. */
-    uint32_t visit; /* This node's record, or LIN_NOTHING if it has none. */
-    uint32_t item;  /* The last item tried, or LIN_NOTHING. */
-    size_t choice;  /* Revision candidate for `item`; see lin_items_next_revision(). */
-    bool pending;   /* True while iterating over the pending list instead of the completed list. */
-    bool idle;      /* True if a pending write led here and no operation has depended on it yet. */
+    /* The value of last_pending in the visit record of the parent search node. */
+    uint32_t previous_pending;
+    bool on_stack; /* True while the visited search node is on the search stack. */
 };
 
 /*
- * A pending write to postpone. The search needed this write at its deepest dead end, but had
- * already used it.
+ * A node of the depth-first search, with its progress through the operations that could come next.
+ */
+struct node {
+    struct lin_state state; /* State of the key at this node. */
+    /*
+     * Earliest return time of the completed operations that were already tried at this search node.
+     */
+    uint64_t earliest_return;
+    /* Length of search.trail before the operation that led to this node was added. */
+    size_t trail;
+    size_t named; /* Number of leading elements of items.named that are already ordered. */
+    /*
+     * Index of this search node's record in search.visits, or LIN_NOTHING if the node has no
+     * record.
+     */
+    uint32_t visit;
+    uint32_t item; /* The last operation that was tried at this search node, or LIN_NOTHING. */
+    /*
+     * Position in the iteration over the possible revisions of `item`; see
+     * lin_items_next_revision().
+     */
+    size_t choice;
+    /*
+     * True while this search node iterates over the pending operations instead of the completed
+     * operations.
+     */
+    bool pending;
+    /*
+     * True if a pending write led to this search node and no operation has depended on that write
+     * yet.
+     */
+    bool idle;
+};
+
+/*
+ * A pending write that a retry of the search should move to a later time. The search needed this
+ * write at its deepest dead end, but had already used the write earlier.
  */
 struct postponement {
     size_t place;   /* The write's position in the input, or SIZE_MAX if there is no such write. */
-    uint64_t until; /* The invocation time of the operation that needed the write. */
+    uint64_t until; /* The invocation time of the operation that needed the postponed write. */
 };
 
 struct search {
@@ -79,9 +109,10 @@ struct search {
     size_t completed_left;
     struct node *nodes; /* The search stack. */
     size_t depth;
-    uint32_t *trail; /* The items ordered so far, in order. */
+    /* The operations that the search has placed in its order so far, first to last. */
+    uint32_t *trail;
     size_t trail_length;
-    struct lin_hash ordered_hash; /* Hash of the set of completed items on the trail. */
+    struct lin_hash ordered_hash; /* Hash of the set of completed operations in `trail`. */
     struct visit *visits;
     uint32_t *buckets;     /* Hash table with chaining: the first visit of each bucket. */
     size_t visit_capacity; /* Number of elements in both `visits` and `buckets`. */
@@ -95,8 +126,8 @@ struct search {
 /* ---- hashing --------------------------------------------------------------------------------- */
 
 /*
- * Adds a member to, or removes a member from, the hash of a set. XOR makes the hash independent of
- * order.
+ * Updates the hash of a set when a member is added or removed. XOR makes the hash independent of
+ * the order of the members.
  */
 static void toggle(struct lin_hash *set, struct lin_hash member)
 {
@@ -160,12 +191,15 @@ static int grow_visits(struct search *search)
     return MS_OK;
 }
 
-/* Returns true if the current node has used every pending write that the visited node had used. */
+/*
+ * Returns true if the current search node has used every pending write that the search node
+ * recorded in `visit` had used.
+ */
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
     /*
-     * Stop at a visit that is on the search stack, because all earlier visits in the chain are on
-     * the current path.
+     * Stop at a visit that is on the search stack. All earlier visits in its previous_pending chain
+     * are on the current search path too.
      */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
@@ -178,8 +212,9 @@ static bool used_pending_writes_of(struct search *search, const struct visit *vi
 }
 
 /*
- * Records the top node as visited. Returns MS_EEXIST if an earlier visit makes the node a dead end,
- * and MS_EFULL at the state limit.
+ * Records the node at the top of the search stack as visited. Returns MS_EEXIST if an earlier visit
+ * shows that the node is a dead end. Returns MS_EFULL if the limit on visited states has been
+ * reached.
  */
 static int add_visit(struct search *search)
 {
@@ -275,7 +310,10 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Orders every operation that can come next, matches the state, and does not change it. */
+/*
+ * Appends to the order every operation that can come next, matches the key's state, and does not
+ * change that state.
+ */
 static void absorb(struct search *search, const struct lin_state *state)
 {
     bool again = true;
@@ -303,7 +341,7 @@ static void absorb(struct search *search, const struct lin_state *state)
     }
 }
 
-/* Returns the node's next candidate item, or LIN_NOTHING if there is none. */
+/* Returns the next operation to try at the search node, or LIN_NOTHING if there is none. */
 static uint32_t next_item(struct search *search, struct node *node)
 {
     const struct lin_item *item;
@@ -339,8 +377,8 @@ static uint32_t next_item(struct search *search, struct node *node)
 }
 
 /*
- * Pushes a search node. Orders item `number` (LIN_NOTHING at the root) and then all matching
- * read-only operations.
+ * Pushes a node onto the search stack. Appends operation `number` (LIN_NOTHING at the root) to the
+ * order, followed by all read-only operations that match the state.
  */
 static void push_node(struct search *search, const struct lin_state *state, uint32_t number)
 {
@@ -371,8 +409,9 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 }
 
 /*
- * Returns true if `item` would overwrite the preceding pending write before anything depends on it.
- * The search also reaches the same state without that write.
+ * Returns true if `item` would overwrite the preceding pending write before any operation depends
+ * on that write. Such a branch can be skipped, because the search also reaches the same state
+ * without that write.
  */
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
@@ -382,7 +421,10 @@ static bool skips_over(const struct search *search, const struct node *node,
            lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
 
-/* Returns true if an unordered item requires a revision lower than `revision`. */
+/*
+ * Returns true if an operation that the search has not ordered yet requires a revision lower than
+ * `revision`.
+ */
 static bool comes_too_late(const struct search *search, const struct node *node,
                            const struct lin_item *item, uint64_t revision)
 {
@@ -400,7 +442,10 @@ static bool comes_too_late(const struct search *search, const struct node *node,
     return false;
 }
 
-/* Moves to the next untried child of the top node. Returns false if there is none. */
+/*
+ * Moves to the next untried child of the node at the top of the search stack. Returns false if
+ * there is none.
+ */
 static bool descend(struct search *search)
 {
     struct node *node = &search->nodes[search->depth - 1];
@@ -438,7 +483,7 @@ static bool descend(struct search *search)
     }
 }
 
-/* Pops the top node and undoes the ordering of its operations. */
+/* Pops the top node from the search stack and removes that node's operations from the order. */
 static void ascend(struct search *search)
 {
     const struct node *node = &search->nodes[--search->depth];
@@ -452,8 +497,8 @@ static void ascend(struct search *search)
 }
 
 /*
- * If this is the deepest dead end so far, finds the most recently used pending write that would let
- * the search continue.
+ * If the search is at its deepest dead end so far, finds the most recently used pending write that
+ * would let the search continue.
  */
 static void note_dead_end(struct search *search)
 {
@@ -467,8 +512,8 @@ static void note_dead_end(struct search *search)
     search->fewest_left = search->completed_left;
     search->postponement.place = SIZE_MAX;
     /*
-     * Find the operation that returned first. It must be ordered before any operation that was
-     * invoked after it returned.
+     * Find the remaining operation that returned first. That operation must be ordered before any
+     * operation that was invoked after its return.
      */
     for (uint32_t i = blocked->next;
          i != LIN_NOTHING && items[i].operation.invoked <= blocked->operation.returned;

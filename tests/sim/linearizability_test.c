@@ -47,7 +47,7 @@
         .kind = LIN_DELETE, .client = (c), .invoked = (from) \
     }
 
-static struct lin_report report; /* Static, because it is too large for the stack. */
+static struct lin_report report; /* This report is static because it is too large for the stack. */
 
 static void check_result(const struct lin_operation *history, size_t count,
                          enum lin_result expected)
@@ -246,7 +246,10 @@ Test(linearizability, pending_delete_explains_one_absence)
 
 Test(linearizability, revision_of_a_lost_write_is_found_by_elimination)
 {
-    /* The read shows that the unacknowledged write got revision 4, so the rejection is correct. */
+    /*
+     * The read shows that the unacknowledged write got revision 4, so it was correct to reject the
+     * conditional operation.
+     */
     struct lin_operation history[] = {
         PUT(1, 1, 2, 7),
         LOST_PUT(2, 3, 8),

@@ -57,7 +57,11 @@ void machine_apply(struct machine *machine, const struct raft_entry *entry,
     }
     memcpy(command, entry->data, sizeof(*command));
     if (command->seq < machine->sessions[command->client_id].ack) {
-        return; /* The client has acknowledged or abandoned this command. */
+        /*
+         * The client has already acknowledged this command's result or abandoned the command, so do
+         * not execute it.
+         */
+        return;
     }
     if (command->seq == machine->sessions[command->client_id].result.seq) {
         *result = machine->sessions[command->client_id].result;

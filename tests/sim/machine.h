@@ -44,7 +44,10 @@ struct machine {
     struct machine_cell cells[MACHINE_KEYS_MAX];
     struct {
         uint64_t ack;
-        /* The last result. A client has one operation in progress at a time. */
+        /*
+         * The result of the client's last command. One result is enough, because a client has only
+         * one operation in progress at a time.
+         */
         struct machine_result result;
     } sessions[MACHINE_SESSIONS_MAX];
     struct raft_conf_state conf; /* Configuration as of the applied index. */
@@ -52,7 +55,7 @@ struct machine {
 
 /*
  * Applies the next normal entry and returns its command and result. command->seq is 0 for an empty
- * entry. result->seq is 0 for a duplicate that the client has already acknowledged.
+ * entry. result->seq is 0 for a duplicate command whose result the client has already acknowledged.
  */
 void machine_apply(struct machine *machine, const struct raft_entry *entry,
                    struct machine_command *command, struct machine_result *result);

@@ -28,15 +28,18 @@
  */
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */
-    1,       5, /* A delayed append truncated acknowledged entries. */
-    26,         /* A leader served reads without a heartbeat round. */
-    77,         /* A node voted for a candidate whose log ended in an older term. */
-    111,        /* A follower voted for another node during a leader lease. */
+    1, 5, /* A delayed append truncated acknowledged entries. */
+    26,   /* A leader served reads without a heartbeat round. */
+    77,   /* A node voted for a candidate whose log ended in an older term. */
+    111,  /* A follower voted for another node during a leader lease. */
     140,  /* A response from a removed member was credited to a new member with the same ID. */
     143,  /* A node installed an older snapshot. */
-    416,  /* Replacement entries were treated as durable after the original entries were written. */
-    1326, /* An old heartbeat response confirmed a later read. */
-    1000156, /* A non-voting leader served reads while another node was the leader. */
+    /*
+     * Entries that replaced earlier entries were treated as durable when only the earlier entries
+     * had been written.
+     */
+    416, 1326, /* An old heartbeat response confirmed a later read. */
+    1000156,   /* A non-voting leader served reads while another node was the leader. */
 };
 
 struct arguments {
@@ -185,7 +188,10 @@ int main(int argc, char **argv)
         done = run_many(&arguments, test_seed("sim"), &totals);
     }
     show_totals(&totals);
-    /* An undecided history was not checked, so it could hide a violation. */
+    /*
+     * A history for which the checker reached its search limit is undecided and could hide a
+     * violation.
+     */
     if (totals.undecided * 100 > totals.histories * UNDECIDED_PERCENT_MAX) {
         (void)printf("FAIL: more than %d%% of the histories are undecided\n",
                      UNDECIDED_PERCENT_MAX);

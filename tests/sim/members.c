@@ -1,15 +1,19 @@
 /*
  * Generates random membership and leadership changes, as an operator might request them.
  *
- * Each change is requested at a running node. Some changes are invalid, and the core rejects those.
+ * Each change is requested at a running node. Some changes are invalid, and the Raft core rejects
+ * them.
  */
 #include <stdlib.h>
 
 #include "tests/sim/sim.h"
 
-#define CHANGES_MAX 40 /* Maximum number of changes in one run. */
+#define CHANGES_MAX 40 /* Maximum number of membership changes in one run. */
 
-/* Returns a running node, usually the leader, or NULL if none is found. */
+/*
+ * Picks a running node, usually the leader, at which to request a change. Returns NULL if none is
+ * found.
+ */
 static struct sim_node *proposer(struct sim *sim)
 {
     for (size_t i = 0; i < SIM_NODES_MAX; i++) {
@@ -202,7 +206,8 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 /*
  * Returns true if a member that was just added again can safely be replaced by a new machine. The
  * new machine's disk has no votes or entries, so no node may still rely on the old machine. The old
- * machine must not have a later term, and must not be in any other node's configuration.
+ * machine must not have a later term than `node`, and must not be in any other node's
+ * configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {

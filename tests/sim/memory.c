@@ -1,6 +1,6 @@
 /*
- * Injects random allocation failures into the cores, and checks that a failed call changes nothing
- * and can be retried.
+ * Injects random allocation failures into the Raft cores, and checks that a failed call changes
+ * nothing and can be retried.
  *
  * The failures use a separate random generator, so they do not alter the other random choices of a
  * seed.
@@ -11,7 +11,10 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/wire.h"
 
-/* Maximum number of retries of one call. A real process would exit and restart instead. */
+/*
+ * Maximum number of times that a call into the Raft core is retried after an allocation failure. A
+ * real process would exit and restart instead of retrying.
+ */
 #define RETRIES_MAX 1000
 
 void memory_draw(struct sim *sim)
@@ -22,7 +25,10 @@ void memory_draw(struct sim *sim)
     sim->profile.alloc_failure_permille = (uint32_t)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
-        /* A failed tick would act as clock drift, which RAFT_READ_LEASE does not tolerate. */
+        /*
+         * Inject no allocation failures, because a tick that fails would act as clock drift, which
+         * RAFT_READ_LEASE does not tolerate.
+         */
         sim->profile.alloc_failure_permille = 0;
     }
 }

@@ -50,7 +50,9 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     bool lost;
     uint64_t delay_us;
 
-    /* This check ignores forwarded requests, which still name their original sender. */
+    /*
+     * check_response_durable() ignores forwarded requests, which still name their original sender.
+     */
     check_response_durable(sim, from, message);
     if (to == NULL) {
         return;
@@ -67,7 +69,10 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
                                  lost ? EVENT_LOST_SNAPSHOT : EVENT_SENT_SNAPSHOT,
                                  delay_us + sim_below(sim, 5 * SIM_MS));
     } else if (lost && sim_chance(sim, 100) && from->raft != NULL) {
-        /* Report only some of the losses, as a real transport would. */
+        /*
+         * Report only some of the lost messages to the sender's Raft core, as a real transport
+         * would.
+         */
         (void)raft_report_unreachable(from->raft, to->id);
         node_refresh_status(sim, from);
     }
@@ -151,7 +156,7 @@ static void isolate(struct sim *sim, node_id id, uint64_t ways)
     }
 }
 
-/* Picks a node to isolate, preferring the leader. */
+/* Picks a node to disconnect from its peers, preferring the leader. */
 static node_id victim(struct sim *sim)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {

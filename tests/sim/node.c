@@ -263,7 +263,7 @@ void node_start(struct sim *sim, struct sim_node *node)
     REPORT(node->id, "raftd started", "", "term commit applied last", hard.term, hard.commit,
            node->machine.applied, entry_log_last(&node->store));
     if (node->page_leader && sim_chance(sim, 800)) {
-        /* If this fails, the election timeout starts a campaign later. */
+        /* If raft_campaign() fails, the election timeout starts a campaign later. */
         (void)MEMORY_TRY(node, raft_campaign(node->raft));
         node_refresh_status(sim, node);
     }
@@ -320,9 +320,9 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Randomly rolls back the stored commit index. Safety must not depend on that index, because a
- * change to it does not trigger a sync and a torn write can omit it. The bootstrap entries always
- * stay committed.
+ * Randomly rolls back the stored commit index. Safety must not depend on that index, because a new
+ * commit index does not trigger a sync and can be lost in a torn write. The bootstrap entries
+ * always stay committed.
  */
 static void roll_back_commit(struct sim *sim, struct disk *disk)
 {

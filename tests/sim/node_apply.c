@@ -1,9 +1,9 @@
 /*
  * Applies committed entries to the simulated state machine.
  *
- * A configuration change is first passed to the core, and the resulting configuration is written to
- * the log. The state machine applies the entry only when that write is durable, so a rebuild always
- * finds the right configuration.
+ * A configuration change is first passed to the Raft core, and the resulting configuration is
+ * written to the log. The state machine applies the entry only when that write is durable, so a
+ * rebuild always finds the right configuration.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -135,8 +135,8 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * Either the change was invalid, or a snapshot includes it. If a snapshot includes it, wait
-         * until that snapshot is durable.
+         * No configuration is pending for this entry, so either the membership change was invalid
+         * or a snapshot includes it. In the second case, wait until that snapshot is durable.
          */
         return entry->index > node->snapshot_seen;
     }
@@ -208,8 +208,8 @@ void node_apply_leftovers(struct sim *sim, struct sim_node *node)
     uint64_t budget = sim_below(sim, 6);
 
     /*
-     * Stop at the next configuration change, because raftd had not sent any entry from that point
-     * on.
+     * Stop at the next configuration change, because the crashed raftd had not sent that entry or
+     * any later entry to storaged.
      */
     while (node->storage_up && item != NULL && item->done < item->message.entries.count &&
            budget > 0) {

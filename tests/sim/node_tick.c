@@ -1,12 +1,15 @@
 /*
  * Timer handling of a simulated node.
  *
- * As in production, a leader that is no longer a voter, or whose disk has stalled, keeps leading
- * while it tries to transfer leadership. It steps down if the transfer takes too long.
+ * As in production, a leader tries to transfer leadership when it is no longer a voter or its disk
+ * has stalled. It keeps leading in the meantime, and steps down if the transfer takes too long.
  */
 #include "tests/sim/sim.h"
 
-/* Picks a transferee, usually the voter with the longest log. Returns 0 if there is none. */
+/*
+ * Picks the target of a leadership transfer, usually the voter with the longest log. Returns 0 if
+ * there is none.
+ */
 static node_id find_transferee(struct sim *sim, const struct sim_node *node)
 {
     const struct raft_progress_status *best = NULL;
@@ -67,8 +70,8 @@ static void check_leadership(struct sim *sim, struct sim_node *node, bool stalle
 }
 
 /*
- * Returns true if a write has taken longer than an election timeout. A leader in that state must
- * let another node be elected.
+ * Returns true if a disk write has taken longer than an election timeout. A leader with such a
+ * stalled disk must let another node be elected.
  */
 static bool disk_is_stalled(const struct sim *sim, const struct sim_node *node)
 {
@@ -84,7 +87,8 @@ void node_tick(struct sim *sim, struct sim_node *node)
         return;
     }
     if (!stalled) {
-        (void)MEMORY_TRY(node, raft_tick(node->raft)); /* A failed tick is skipped. */
+        /* If raft_tick() fails, the tick is skipped. */
+        (void)MEMORY_TRY(node, raft_tick(node->raft));
         node_refresh_status(sim, node);
     }
     check_leadership(sim, node, stalled);

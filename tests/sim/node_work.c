@@ -1,6 +1,6 @@
 /*
- * Event loop of a simulated raftd: feeds events to the core and carries out the work that the core
- * returns.
+ * Event loop of a simulated raftd: feeds events to the Raft core and carries out the work that the
+ * core returns.
  */
 #include <stdlib.h>
 
@@ -18,7 +18,9 @@ static int initial_state(void *ctx, struct raft_hard_state *hard, struct raft_co
     const struct sim_node *node = ctx;
 
     *hard = node->initial_hard;
-    /* Use the configuration as of the applied index. Later changes are applied again. */
+    /*
+     * Use the configuration as of the applied index. Later configuration changes are applied again.
+     */
     *conf = node->machine.conf;
     return MS_OK;
 }
@@ -122,8 +124,8 @@ void node_write_more(struct sim *sim, struct sim_node *node)
         waiting++;
     }
     /*
-     * Use a short queue and occasionally tiny records, so that a crash can split a write at any
-     * point.
+     * Keep the queue of log records short and occasionally use tiny records, so that a crash can
+     * interrupt a write at any point.
      */
     if (node->raft != NULL && waiting < 16) {
         waiting += journal_send(&node->journal, &node->records, 16 - waiting,
@@ -163,8 +165,8 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
             sim->totals->snapshots++;
             entry_log_reset(&node->store, message->snapshot->index, message->snapshot->term);
             /*
-             * The snapshot's configuration includes all earlier changes, so they must not be passed
-             * to the core again.
+             * The snapshot's configuration includes all earlier configuration changes, so those
+             * changes must not be passed to the Raft core again.
              */
             node->conf_seen = message->snapshot->index;
             node_update_candidacy(node);
@@ -185,9 +187,9 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * Publishes the commit index in the status page, which survives a raftd crash. A follower publishes
- * only up to journal_settled(), because later entries on its disk may still be replaced. A leader
- * never replaces entries.
+ * Stores the commit index in the status page, which survives a raftd crash. A follower limits the
+ * stored index to journal_settled(), because later entries on its disk may still be replaced. A
+ * leader needs no such limit, because it never replaces entries.
  */
 static void publish(struct sim_node *node)
 {
@@ -220,8 +222,9 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Publish the commit index after routing the messages, so that it is known which entries are
-     * about to be replaced. This must happen before any message is delivered.
+     * Store the commit index in the status page only after routing the messages, because routing
+     * reveals which log entries are about to be replaced. The index must be stored before any
+     * message is delivered.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -231,8 +234,8 @@ static void do_ready(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Makes a sole voter campaign immediately. In lease mode it first waits until any previous leader
- * lease has expired.
+ * Makes a node campaign immediately if it is the only voter. If leader leases are enabled, the node
+ * first waits until any previous lease has expired.
  */
 static void campaign_if_sole(struct sim *sim, struct sim_node *node)
 {

@@ -1,8 +1,8 @@
 /*
  * Derives a run's configuration and fault rates from its seed.
  *
- * Each run enables only some kinds of faults. Situations that are rare when everything fails at
- * once are common when few things fail.
+ * Each run enables only some kinds of faults. Some situations are rare when everything fails at
+ * once, but common when only a few things fail.
  */
 #include "tests/sim/sim.h"
 
@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * Configures a run for RAFT_READ_LEASE. That mode is unsafe under partitions, because an isolated
- * leader notices only at a later quorum check. These runs therefore have no faults, and only
- * transfers and removals change the leader.
+ * Configures a run for RAFT_READ_LEASE. That mode is unsafe under partitions, because a leader that
+ * has lost its peers notices the loss only at a later quorum check. These runs therefore have no
+ * faults, and only leadership transfers and member removals change the leader.
  */
 static void draw_core_lease(struct sim *sim)
 {
@@ -73,7 +73,7 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Chooses the core options for which production uses non-default values. A separate random
+ * Chooses the Raft core's options for which production uses non-default values. A separate random
  * generator is used, so that the other random choices of a seed do not change.
  */
 static void draw_options(struct sim *sim)
@@ -97,7 +97,10 @@ void profile_draw(struct sim *sim)
     profile->tick_us = ONE_OF(sim, 5 * SIM_MS, 10 * SIM_MS);
     profile->lease = sim_chance(sim, 350);
     if (profile->lease && profile->election_ticks < 10) {
-        /* With fewer ticks, an error of one tick exceeds the lease's safety margin. */
+        /*
+         * With fewer ticks per election timeout, an error of one tick would exceed the leader
+         * lease's safety margin.
+         */
         profile->election_ticks = 10;
     }
     profile->changes_members = sim_chance(sim, 600);

@@ -140,8 +140,8 @@ void report_fail(const char *invariant, const char *format, ...)
 }
 
 /*
- * Reports a crash. This is not async-signal-safe, but the signal comes from core code, which never
- * uses stdio.
+ * Signal handler that reports a crash. The handler is not async-signal-safe, but the signal is
+ * raised in the Raft core, which never uses stdio.
  */
 static void crashed(int number)
 {

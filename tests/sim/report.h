@@ -14,7 +14,7 @@
 
 /* Starts the trace of a run. *now and *step are read each time an event is recorded. */
 void report_begin(uint64_t seed, const uint64_t *now, const uint64_t *step);
-/* Enables or disables printing of events and core log lines as they occur. */
+/* Enables or disables printing of events and of the Raft core's log lines as they occur. */
 void report_follow(bool follow);
 
 /* Returns true if events are printed as they occur. */
@@ -23,7 +23,7 @@ bool report_follows(void);
 void report_set_command(const char *command);
 
 /*
- * Records an event with up to four numbers. `names` labels the numbers and is separated by spaces,
+ * Records an event with up to four numbers. `names` holds space-separated labels for the numbers,
  * as in "from term". All strings must be constants.
  */
 void report_event(node_id node, const char *what, const char *detail, const char *names,
@@ -31,15 +31,15 @@ void report_event(node_id node, const char *what, const char *detail, const char
 #define REPORT(node, what, detail, names, ...) \
     report_event((node), (what), (detail), (names), (const uint64_t[4]){__VA_ARGS__})
 
-/* Prints a line from the core's log, if tracing is enabled. */
+/* Prints a log line from the Raft core, if tracing is enabled. */
 void report_core_line(node_id node, const char *line);
 
 /* Reports a violated invariant together with the recent events, and exits with status 1. */
 void report_fail(const char *invariant, const char *format, ...)
     __attribute__((noreturn, format(printf, 2, 3)));
 /*
- * Installs signal handlers that report a crash or assertion failure in the core like a violated
- * invariant.
+ * Installs signal handlers that report a crash or assertion failure in the Raft core in the same
+ * way as a violated invariant.
  */
 void report_catch_crashes(void);
 

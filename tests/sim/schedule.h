@@ -13,14 +13,18 @@
 enum event_kind {
     EVENT_TICK, /* A node's clock ticks. */
     /*
-     * A message arrives. The event owns the payload. `generation` tells apart the machines that
-     * have had the target's node id.
+     * A message arrives. The event owns the payload. `generation` identifies the recipient machine,
+     * because several machines may have had the same node id over time.
      */
     EVENT_PACKET,
-    EVENT_WORK,     /* raftd processes its pending work. */
-    EVENT_DISK,     /* A write batch becomes durable. `generation` is the batch number. */
-    EVENT_APPLY,    /* storaged applies entries. `generation` identifies the storaged process. */
-    EVENT_FETCH,    /* Old entries have been loaded. `generation` identifies the raftd process. */
+    EVENT_WORK,  /* raftd processes its pending work. */
+    EVENT_DISK,  /* A write batch becomes durable. `generation` is the batch number. */
+    EVENT_APPLY, /* storaged applies entries. `generation` identifies the storaged process. */
+    /*
+     * Old log entries that the Raft core requested have been loaded from disk. `generation`
+     * identifies the raftd process.
+     */
+    EVENT_FETCH,
     EVENT_SNAPSHOT, /* storaged writes a snapshot. `generation` identifies the storaged process. */
     /*
      * A snapshot was delivered. `generation` identifies the raftd process that sent it, and the

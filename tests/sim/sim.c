@@ -16,8 +16,9 @@
 /* Fixed recovery time added for disk latency, which does not scale with the election timeout. */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * Extra recovery time for each missing entry, in addition to one round trip per entry. Catching up
- * is slow when each message has one entry and only one message may be in flight.
+ * Extra recovery time allowed for each log entry that a member is missing, in addition to one round
+ * trip per entry. Catching up is slow when each message has one entry and only one message may be
+ * in flight.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 
@@ -126,7 +127,7 @@ static void report_snapshot(struct sim *sim, struct sim_node *node, const struct
     }
     MEMORY_RETRY(node, rc,
                  raft_report_snapshot(node->raft, to->id, event->kind == EVENT_LOST_SNAPSHOT));
-    (void)rc; /* The recipient may no longer be a member. */
+    (void)rc; /* Ignore errors, because the snapshot's recipient may no longer be a member. */
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -281,7 +282,10 @@ static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index 
     return true;
 }
 
-/* Proposes a probe command under a reserved client id. All nodes must be running. */
+/*
+ * Proposes a probe command, which tests whether the cluster makes progress, under a reserved client
+ * id. All nodes must be running.
+ */
 static void probe(struct sim *sim, struct sim_node *node)
 {
     struct machine_command command = {.client_id = MACHINE_SESSIONS_MAX - 1,

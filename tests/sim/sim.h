@@ -3,9 +3,9 @@
  * network.
  *
  * Virtual time jumps from event to event. All random choices derive from the seed, so a seed
- * replays exactly. Each node has a raftd (the core and its in-memory state), a storaged (log writer
- * and state machine) and a disk. The two processes can crash independently, and the disk survives
- * both. The first violated invariant ends the program with a report; see report.h.
+ * replays exactly. Each node has a raftd (the Raft core and its in-memory state), a storaged (log
+ * writer and state machine) and a disk. The two processes can crash independently, and the disk
+ * survives both. The first violated invariant ends the program with a report; see report.h.
  */
 #ifndef METASTORE_TESTS_SIM_SIM_H
 #define METASTORE_TESTS_SIM_SIM_H
@@ -24,7 +24,7 @@
 #include "tests/sim/schedule.h"
 
 #define SIM_NODES_MAX 12 /* Maximum number of node ids in one run. Ids start at 1. */
-/* Highest term supported. A single node that keeps crashing reaches about 2,000. */
+/* Highest term supported. A single node that keeps crashing reaches a term of about 2,000. */
 #define SIM_TERMS_MAX   8192
 #define SIM_INDEXES_MAX 8192 /* Highest log index supported. */
 
@@ -35,7 +35,7 @@ struct sim_profile {
     size_t nodes;
     size_t clients;
     size_t keys;
-    uint64_t steps; /* Number of events before faults stop. */
+    uint64_t steps; /* Number of events to process before fault injection stops. */
     uint32_t election_ticks;
     uint64_t tick_us;
     uint64_t max_message_bytes;
@@ -63,8 +63,9 @@ struct sim_profile {
     uint64_t member_gap_us;
     uint64_t think_us; /* Maximum pause between a client's operations. */
     uint32_t fault_weights[16];
-    uint64_t snapshot_entries;       /* Number of applied entries between snapshots. */
-    uint32_t alloc_failure_permille; /* Failure rate of the cores' allocations; see memory.c. */
+    uint64_t snapshot_entries; /* Number of applied entries between snapshots. */
+    /* Failure rate of memory allocations in the Raft cores; see memory.c. */
+    uint32_t alloc_failure_permille;
 };
 
 /* A committed configuration change that has not reached the state machine yet. */
@@ -97,55 +98,72 @@ struct sim_node {
      * new machine.
      */
     uint64_t machines_before;
-    /* Votes up to this term were lost with the previous machine's disk. */
+    /*
+     * The node's votes up to this term were lost along with the disk of the previous machine that
+     * had this node id.
+     */
     raft_term forgotten_term;
-    raft_index member_since; /* Index of the change that added the current machine. */
+    /* Log index of the membership change that added the current machine with this node id. */
+    raft_index member_since;
 
     /* State of raftd, which is lost when raftd crashes. */
     struct raft *raft; /* NULL while raftd is down. */
     uint64_t raft_generation;
-    size_t alloc_failures;     /* Failed allocations during the last call into the core. */
-    struct raft_status before; /* Status before the last call into the core; see memory_before(). */
+    /* Number of failed allocations during the last call into the Raft core. */
+    size_t alloc_failures;
+    /* The Raft core's status before the last call into the core; see memory_before(). */
+    struct raft_status before;
     struct raft_hard_state initial_hard;
-    struct entry_log store; /* Entries received from the core, whether durable or not. */
-    struct journal journal; /* Writes in progress. */
+    /*
+     * The log entries that the Raft core has asked to store, whether they are durable yet or not.
+     */
+    struct entry_log store;
+    struct journal journal; /* Log writes that storaged has not acknowledged yet. */
     struct apply_queue applying;
     struct pending_conf confs[SIM_PENDING_CONFS_MAX];
     size_t conf_count;
-    raft_index conf_seen;  /* Index up to which configuration changes were passed to the core. */
+    /* Log index up to which configuration changes have been passed to the Raft core. */
+    raft_index conf_seen;
     raft_index cold_index; /* Entries up to this index must be loaded from disk before use. */
     bool fetching;
     bool work_scheduled;
     bool apply_scheduled;
     /* True while entries cannot be applied until a disk write completes. */
     bool apply_blocked;
-    raft_index snapshot_seen; /* Index of the last snapshot that the core accepted from a leader. */
-    struct raft_basic_status basic; /* Status after the last call into the core. */
-    raft_index checked_commit; /* Commit index up to which the log was compared with other nodes. */
-    raft_term led_term;        /* Last term in which this node was the leader. */
+    /* Index of the last snapshot that the Raft core accepted from a leader. */
+    raft_index snapshot_seen;
+    struct raft_basic_status basic; /* The Raft core's status after the last call into the core. */
+    /* Commit index up to which this node's log has been compared with the logs of other nodes. */
+    raft_index checked_commit;
+    raft_term led_term; /* Last term in which this node was the leader. */
     uint64_t read_client_id;
     uint64_t read_seq;
-    /* In lease mode, the node ignores vote requests until this time after a restart. */
+    /* If leader leases are enabled, a restarted node ignores vote requests until this time. */
     uint64_t ignore_votes_until;
-    uint64_t renew_seq; /* Sequence number of the read that renews the lease, or 0. */
+    /* Sequence number of the ReadIndex request that renews the leader lease, or 0. */
+    uint64_t renew_seq;
     uint64_t renew_asked_at;
     raft_term renew_term;
     uint64_t lease_until;
-    raft_term no_lease_term; /* Term in which a leadership transfer disabled the lease. */
+    raft_term no_lease_term; /* Term in which a leadership transfer disabled the leader lease. */
     uint64_t transfer_since; /* Local time at which a leadership transfer began, or 0. */
 
-    /* Both processes are paused until this time. */
+    /* Both raftd and storaged are paused until this time. */
     uint64_t paused_until;
 
     /* State of storaged. The state machine survives a storaged crash, but not a power failure. */
     bool storage_up;
     uint64_t storage_generation;
-    struct record_list records; /* Records received and not yet durable. */
-    size_t batch;               /* Number of records being written, or 0 if idle. */
-    uint64_t batches;           /* Number of batches started so far. */
+    /* Log records that storaged has received and that are not yet durable. */
+    struct record_list records;
+    /*
+     * Number of log records in the batch that is being written to disk, or 0 if the disk is idle.
+     */
+    size_t batch;
+    uint64_t batches; /* Number of disk write batches started so far. */
     uint64_t disk_slow_until;
     uint64_t disk_stalled_until; /* No write completes before this time. */
-    uint64_t batch_since;        /* Start time of the current write. */
+    uint64_t batch_since;        /* Start time of the disk write that is in progress. */
     struct machine machine;
     bool snapshot_scheduled;
 
@@ -179,7 +197,7 @@ struct sim_totals {
     uint64_t snapshots;      /* Snapshots received from a leader. */
     uint64_t changes;        /* Membership changes applied, counted per node. */
     uint64_t crashes;        /* Crashes of raftd or storaged. */
-    uint64_t alloc_failures; /* Allocation failures injected into cores. */
+    uint64_t alloc_failures; /* Allocation failures injected into the Raft cores. */
 };
 
 struct entry_oracle;    /* All entries ever created; see invariants.c. */
@@ -247,19 +265,19 @@ void profile_draw(struct sim *sim);
 
 /* Derives the allocation failure rate from the seed. Call it after profile_draw(). */
 void memory_draw(struct sim *sim);
-/* Returns the allocator for a node's core. */
+/* Returns the allocator for a node's Raft core. */
 struct raft_alloc memory_of(struct sim_node *node);
 
-/* Saves the core's status before a call that may fail to allocate. */
+/* Saves the Raft core's status before a call into the core that may fail to allocate memory. */
 void memory_before(struct sim_node *node);
 
-/* Checks that a call which returned MS_ENOMEM left the core unchanged. Returns rc. */
+/* If rc is MS_ENOMEM, checks that the failed call left the Raft core unchanged. Returns rc. */
 int memory_after(struct sim_node *node, const char *what, int rc);
 #define MEMORY_TRY(node, call) (memory_before(node), memory_after((node), #call, (call)))
 
 /*
- * Returns true if a call must be retried because it returned MS_ENOMEM. Fails the run after too
- * many retries.
+ * Returns true if a call into the Raft core must be retried because it returned MS_ENOMEM. Fails
+ * the run after too many retries.
  */
 bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
 #define MEMORY_RETRY(node, rc, call)                          \
@@ -287,8 +305,8 @@ void node_destroy(struct sim_node *node);
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /*
- * Updates whether a node may campaign. It may do so only after applying the membership change that
- * added its current machine.
+ * Updates whether a node may campaign. The node may campaign only after it has applied the
+ * membership change that added the machine that now has its id.
  */
 void node_update_candidacy(struct sim_node *node);
 /* Starts raftd from storaged's state. Does nothing while storaged is down. */
@@ -297,7 +315,10 @@ void node_start(struct sim *sim, struct sim_node *node);
 /* Crashes a node's raftd. Records already sent to storaged are still written. */
 void node_kill_raftd(struct sim *sim, struct sim_node *node);
 
-/* Crashes a node's storaged. A random prefix of the current batch becomes durable. */
+/*
+ * Crashes a node's storaged. A random prefix of the log records that were being written becomes
+ * durable.
+ */
 void node_kill_storage(struct sim *sim, struct sim_node *node);
 
 /* Restarts a node's storaged, if it is down. */
@@ -311,30 +332,35 @@ uint64_t node_clock(const struct sim *sim, const struct sim_node *node);
 
 /* ---- node_tick.c: timers ---- */
 
-/* Ticks the core, continues any leadership transfer, and renews the leader lease. */
+/* Ticks the node's Raft core, continues any leadership transfer, and renews the leader lease. */
 void node_tick(struct sim *sim, struct sim_node *node);
 
 /* ---- node_work.c: raftd's event loop ---- */
 
-/* Delivers a message from the network to the node's core. */
+/* Delivers a message from the network to the node's Raft core. */
 void node_receive(struct sim *sim, struct sim_node *node, const struct raft_message *message);
 /*
- * Processes the core's pending work, either now or after a short random delay that simulates
- * batching.
+ * Processes the pending work of the node's Raft core, either now or after a short random delay that
+ * simulates batching.
  */
 void node_touch(struct sim *sim, struct sim_node *node);
 
-/* Processes all pending work of the node's core. */
+/* Processes all pending work of the node's Raft core. */
 void node_work(struct sim *sim, struct sim_node *node);
-/* Refreshes node->basic and checks invariants. Call it after every call into the core. */
+/*
+ * Refreshes node->basic and checks invariants. Call this function after every call into the Raft
+ * core.
+ */
 void node_refresh_status(struct sim *sim, struct sim_node *node);
-/* Sends pending writes to storaged, and starts a batch if the disk is idle. */
+/*
+ * Sends pending log writes to storaged. If the disk is idle, starts writing a batch of log records.
+ */
 void node_write_more(struct sim *sim, struct sim_node *node);
-/* Completes the current write batch. */
+/* Makes the batch of log records that is being written durable. */
 void node_written(struct sim *sim, struct sim_node *node);
 /* Delivers the responses attached to a completed storage message. */
 void node_deliver(struct sim *sim, struct sim_node *node, const struct raft_message *message);
-/* Storage callbacks for the core. Set ctx to the node. */
+/* Storage callbacks for the Raft core. Set their ctx argument to the simulated node. */
 extern const struct raft_storage node_storage;
 
 /* ---- node_apply.c: applying entries ---- */
@@ -384,7 +410,7 @@ void clients_wake(struct sim *sim, const struct event *event);
 void clients_applied(struct sim *sim, struct sim_node *node, const struct machine_command *command,
                      const struct machine_result *result);
 
-/* Handles a read state from the core, for a client read or a lease renewal. */
+/* Handles a ReadIndex result from the Raft core, for a client read or a leader lease renewal. */
 void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state);
 /* Starts a ReadIndex request that renews the leader lease, if a renewal is due. */
@@ -399,8 +425,8 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the first node applies the membership change at `index`. May schedule a removed
- * member to be added again, or give an added member a new machine.
+ * Called when the membership change at `index` is applied for the first time on any node. May
+ * schedule a removed member to be added again, or give an added member a new machine.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);
@@ -426,8 +452,8 @@ void check_entries(struct sim *sim, const struct sim_node *node, const struct ra
 /* Checks the node's term, vote, commit index and leadership against its previous status. */
 void check_basic(struct sim *sim, struct sim_node *node, const struct raft_basic_status *before);
 /*
- * Checks the node's committed entries against those of other nodes. Call it only when the core has
- * no pending work.
+ * Checks the node's committed entries against those of other nodes. Call this function only when
+ * the node's Raft core has no pending work.
  */
 void check_log(struct sim *sim, struct sim_node *node);
 /*
@@ -440,7 +466,7 @@ void check_response_durable(struct sim *sim, const struct sim_node *node,
                             const struct raft_message *message);
 /* Checks a state machine that was rebuilt from disk against the other nodes. */
 void check_rebuilt(struct sim *sim, const struct sim_node *node);
-/* Checks a snapshot that the core has accepted from a leader. */
+/* Checks a snapshot that the node's Raft core has accepted from a leader. */
 void check_snapshot(struct sim *sim, const struct sim_node *node,
                     const struct raft_snapshot *snapshot);
 

@@ -1,7 +1,8 @@
 /*
  * Deep copies of entries and messages, which simulate encoding and decoding.
  *
- * The cores and all copies use one counting allocator, so each run can check for leaks.
+ * The Raft cores and all copies share one allocator that counts live allocations, so each run can
+ * check for leaks.
  */
 #ifndef METASTORE_TESTS_SIM_WIRE_H
 #define METASTORE_TESTS_SIM_WIRE_H

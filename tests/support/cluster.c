@@ -96,7 +96,7 @@ void cluster_fini(struct cluster *cluster, bool passed)
         if (!member->prepared) {
             continue;
         }
-        /* Apply the overall result to every node, including those that never ran. */
+        /* Apply the test's overall result to every node, including the nodes that never ran. */
         member->node.passed = passed;
         node_fini(&member->node);
     }
@@ -117,8 +117,8 @@ static void format_initial_members(const struct cluster *cluster, char *dst, siz
 }
 
 /*
- * Extends a joining node's --cluster list with the URLs that follow the initial members, up to and
- * including its own.
+ * Extends the --cluster list of a joining node. Appends the peer URLs of the nodes that come after
+ * the initial members, up to and including the joining node itself.
  */
 static void append_joiner_urls(const struct cluster *cluster, const struct cluster_node *member,
                                char *urls, size_t urls_bytes)
@@ -258,7 +258,10 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     pid_t pids[CLUSTER_WORKERS_MAX];
     size_t count;
 
-    /* Signal the supervisor first, so that after SIGSTOP it cannot react to its stopped workers. */
+    /*
+     * Signal the supervisor first. If the signal is SIGSTOP, the supervisor then cannot react when
+     * its workers are stopped.
+     */
     (void)kill(node->pid, signal_number);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);
     for (size_t i = 0; i < count; i++) {

@@ -28,7 +28,7 @@ struct cluster_node {
     struct sockaddr_in api;
     char api_host[CLUSTER_ADDRESS_BYTES];
     char peer_url[CLUSTER_URL_BYTES];
-    bool prepared; /* node_init() has been called. */
+    bool prepared; /* True if node_init() has been called for this node. */
     /*
      * True if the node is one of those that bootstrap the cluster. Other nodes start with --join.
      */
@@ -42,7 +42,7 @@ struct cluster_node {
 };
 
 struct cluster {
-    size_t node_count; /* Number of usable positions. */
+    size_t node_count; /* Number of nodes that the test may use, whether they are running or not. */
     size_t initial_members;
     struct cluster_node nodes[CLUSTER_NODES_MAX];
     /* If test_ns_fd is -1, all nodes use 127.0.0.1 and cannot be partitioned. */
@@ -53,7 +53,11 @@ struct cluster {
      */
     const char *cannot_cut_reason;
     char key_path[192];
-    const char *const *arguments; /* Borrowed, NULL-terminated arguments for every node. */
+    /*
+     * NULL-terminated command-line arguments that are passed to every node. The cluster does not
+     * own the array.
+     */
+    const char *const *arguments;
     const char *const *node_arguments[CLUSTER_NODES_MAX]; /* Extra arguments per node, or NULL. */
 };
 
@@ -79,8 +83,8 @@ void cluster_wait_ready(struct cluster *cluster, size_t position);
 void cluster_start_all(struct cluster *cluster);
 
 /*
- * Discards pending sd_notify messages from all nodes. Call it periodically during long waits,
- * because a node blocks briefly on each notification once its socket is full.
+ * Discards pending sd_notify messages from all nodes. Call this function periodically during long
+ * waits, because a node blocks briefly on each notification once the notification socket is full.
  */
 void cluster_drain_notifications(const struct cluster *cluster);
 

@@ -24,7 +24,10 @@ enum {
 #define BRIDGE     "peers"
 #define MAC_FORMAT "02:00:00:00:00:%02zx"
 
-/* Adding this offset yields a MAC address that no node has, so frames sent to it are dropped. */
+/*
+ * Adding this offset to a node's MAC address yields an address that no node has, so frames sent to
+ * that address are dropped.
+ */
 #define BLACKHOLE_OFFSET 0x80u
 
 /*
@@ -50,8 +53,8 @@ __attribute__((format(printf, 1, 2))) static bool ip(const char *format, ...)
 }
 
 /*
- * Moves the calling thread into a new network namespace and returns its descriptor, or -1 if that
- * is not permitted.
+ * Moves the calling thread into a new network namespace. Returns a descriptor for the namespace, or
+ * -1 if creating namespaces is not permitted.
  */
 static int new_namespace(void)
 {
@@ -86,7 +89,10 @@ void cluster_network_leave(const struct cluster_network *network)
                "cannot return to the test's network namespace: %s", strerror(errno));
 }
 
-/* Creates a node's namespace and links. Must be called from the test's namespace. */
+/*
+ * Creates a node's network namespace and network interfaces. Must be called from the test's
+ * namespace.
+ */
 static bool add_node(struct cluster_network *network, size_t position)
 {
     char peer[CLUSTER_ADDRESS_BYTES];

@@ -23,9 +23,9 @@ struct cluster_network {
 };
 
 /*
- * Moves the calling thread, which must be the only thread, into a new network namespace and creates
- * one namespace per node. If the machine does not permit this, sets *reason and returns false. The
- * thread may still have been moved in that case.
+ * Moves the calling thread into a new network namespace, and creates one namespace per node. The
+ * process must have no other threads. If the machine does not permit namespaces, sets *reason and
+ * returns false. The thread may still have been moved in that case.
  */
 bool cluster_network_create(struct cluster_network *network, size_t count, const char **reason);
 
@@ -44,7 +44,10 @@ void cluster_network_enter(const struct cluster_network *network, size_t positio
 /* Moves the calling thread back into the test's namespace. */
 void cluster_network_leave(const struct cluster_network *network);
 
-/* Detaches a node from the peer bridge, or reattaches it. Packets are dropped silently. */
+/*
+ * Detaches a node from the bridge that connects it to its peers, or reattaches the node. While the
+ * node is detached, its peer packets are dropped silently.
+ */
 void cluster_network_cut(const struct cluster_network *network, size_t position, bool cut);
 
 /*

@@ -52,7 +52,10 @@ size_t cluster_state_leader(const struct cluster *cluster, size_t at)
     return CLUSTER_NODES_MAX;
 }
 
-/* Returns the leader that all running nodes agree on, or CLUSTER_NODES_MAX. */
+/*
+ * Returns the position of the leader that all running nodes agree on, or CLUSTER_NODES_MAX if they
+ * do not agree on a leader.
+ */
 static size_t common_leader(const struct cluster *cluster)
 {
     size_t leader = CLUSTER_NODES_MAX;
@@ -117,8 +120,8 @@ size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at,
 /* ---- keys ------------------------------------------------------------------------------------ */
 
 /*
- * Appends the page of keys that follows the key `after` to dst, and updates `after` to the page's
- * last key. Returns false if the request fails.
+ * Fetches the next page of the key listing, starting after the key `after`, and appends the page to
+ * dst. Updates `after` to the page's last key. Returns false if the request fails.
  */
 static bool add_page(struct http_client *client, const char *prefix, char after[KEY_BYTES_MAX],
                      FILE *dst, bool *more)

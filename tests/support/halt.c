@@ -1,5 +1,5 @@
 /*
- * The tracer runs in a separate process, because it calls waitpid() for any child and would
+ * The tracer runs in a separate process, because the tracer calls waitpid() for any child and would
  * otherwise reap the test's children.
  */
 #include "tests/support/halt.h"
@@ -82,8 +82,8 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
             write(ends[1], "", 1) == 1) {
             while (waitpid(-1, NULL, __WALL) > 0) {
                 /*
-                 * Keep reaping, because the parent of a traced process learns of its exit only
-                 * after the tracer has reaped that process.
+                 * Keep calling waitpid(), because the parent of a traced process is notified of the
+                 * exit only after the tracer has reaped that process.
                  */
             }
         }

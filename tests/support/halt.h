@@ -14,15 +14,16 @@
 struct halt {
     pid_t tracer;
     /*
-     * The tracer writes one byte to this pipe after attaching, and another byte when the stopping
-     * point is reached.
+     * The tracer writes one byte to this pipe after attaching to the process, and another byte when
+     * the test's predicate returns true.
      */
     int fd;
 };
 
 /*
- * Returns true if the stopping point has been reached. Runs in a forked child of the test, so it
- * can only inspect files and must not fail the test.
+ * Predicate that returns true if the traced process has reached the point at which it should stop.
+ * The predicate runs in a forked child of the test, so it can only inspect files and must not fail
+ * the test.
  */
 typedef bool halt_is_reached(const void *ctx);
 
@@ -33,8 +34,8 @@ typedef bool halt_is_reached(const void *ctx);
 bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const void *ctx);
 
 /*
- * Waits until the stopping point is reached. Fails the test on timeout or if the process exits
- * first.
+ * Waits until the test's predicate returns true and the traced process is stopped. Fails the test
+ * on timeout or if the process exits first.
  */
 void halt_wait(const struct halt *halt);
 

@@ -112,7 +112,10 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
 /* Clears the options that the previous request may have set. */
 static void reset_request(CURL *curl)
 {
-    /* Setting this option selects the POST method, so it must come before CURLOPT_HTTPGET. */
+    /*
+     * Setting CURLOPT_POSTFIELDS selects the POST method, so this call must come before
+     * CURLOPT_HTTPGET is set.
+     */
     (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, NULL);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 0L);
     (void)curl_easy_setopt(curl, CURLOPT_HTTPGET, 1L);
@@ -297,7 +300,8 @@ int http_raw_exchange(uint16_t port, const void *data, size_t len_bytes, char *d
     int status = 0;
 
     /*
-     * The server may reject the request before reading all of it. Its response can still be read.
+     * Ignore send errors, because the server may reject the request before reading all of it. The
+     * server's response can still be read.
      */
     (void)http_raw_send(fd, data, len_bytes);
     (void)shutdown(fd, SHUT_WR);

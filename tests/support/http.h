@@ -16,11 +16,14 @@ enum {
 struct http_client; /* A client with one keep-alive connection. */
 
 struct http_response {
-    int status; /* HTTP status, or 0 if there was no response (see error). */
+    /*
+     * HTTP status, or 0 if there was no response. In that case, the `error` field gives the reason.
+     */
+    int status;
     char *body; /* Zero-terminated body. Never NULL after a request. */
     size_t body_bytes;
     size_t header_count;
-    /* Each is "name: value" with a lowercase name. */
+    /* Response headers, each in the form "name: value" with a lowercase name. */
     char headers[HTTP_HEADERS_MAX][HTTP_HEADER_BYTES];
     char error[256];
     int version; /* HTTP version: 11 for HTTP/1.1, 20 for HTTP/2. */

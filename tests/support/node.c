@@ -256,7 +256,7 @@ bool node_wait_notify(struct node *node, const char *line, int timeout_ms, char 
             return false;
         }
         if ((wait[0].revents & POLLIN) == 0) {
-            return false; /* The node has exited, and no datagram is pending. */
+            return false; /* The node has exited, and no sd_notify datagram is pending. */
         }
         got = recv(node->ready_fd, text, sizeof(text) - 1, MSG_DONTWAIT);
         if (got < 0) {

@@ -17,8 +17,8 @@
 #include "tests/support/files.h"
 
 /*
- * Timeout for a single event. It is generous because sanitizers and a loaded machine slow
- * everything down.
+ * Timeout for each event that a test waits for. The timeout is generous because sanitizers and a
+ * loaded machine slow everything down.
  */
 enum {
     NODE_DEADLINE_MS = 60000
@@ -35,7 +35,7 @@ struct node {
     char log_path[192];   /* Output of all runs of the node, appended in order. */
     char admin_path[224]; /* node_dir/admin.sock */
     char ready_path[192]; /* NOTIFY_SOCKET */
-    int ready_fd;         /* Receives the sd_notify datagrams. */
+    int ready_fd;         /* Socket that receives the node's sd_notify datagrams. */
     pid_t pid;            /* The supervisor's pid, or 0 if the node is not running. */
     int pid_fd;
     int reaper_fd; /* Closing this pipe makes the reaper process remove the node's directories. */
@@ -44,7 +44,8 @@ struct node {
 };
 
 struct node_launch {
-    const char *const *arguments;   /* NULL-terminated. Appended to the default arguments. */
+    /* NULL-terminated list of arguments, which are appended to the node's default arguments. */
+    const char *const *arguments;
     const char *const *environment; /* NULL-terminated NAME=value list, added to the environment. */
     /* If true, the default --port, --data-dir and --memory-dir arguments are omitted. */
     bool bare;
@@ -98,7 +99,7 @@ void node_finish(struct node *node);
 
 /*
  * Kills any remaining processes and removes the directories. Prints the node's log unless
- * node_finish() was called. Call it after every test.
+ * node_finish() was called. Call this function after every test.
  */
 void node_fini(struct node *node);
 

@@ -1,6 +1,6 @@
 /*
- * Runs each client in a thread. A lock protects the client's request records and is not held during
- * a request.
+ * Runs each background client in its own thread. A lock protects the client's request records. The
+ * lock is not held during a request.
  */
 #include "tests/support/traffic.h"
 
@@ -15,7 +15,7 @@
 
 enum {
     PATH_BYTES = 64,
-    PAUSE_MS = 2, /* Pause after a success, to leave CPU time for the nodes. */
+    PAUSE_MS = 2, /* Pause after a successful request, to leave CPU time for the nodes. */
     /*
      * Longer pause after a failure, so that requests that fail instantly do not fill the array of
      * request records.
@@ -265,7 +265,10 @@ size_t traffic_count_lost(const struct traffic *traffic, const char *state)
         if (at == NULL) {
             lost++;
         } else {
-            /* The requests and the listing are in the same order, so continue from here. */
+            /*
+             * The writer's requests and the key listing in `state` are in the same order, so search
+             * for the next key from this point on.
+             */
             state = at;
         }
     }

@@ -49,7 +49,10 @@ void traffic_start_writer(struct traffic *traffic, const char *url, const char *
  */
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer);
 
-/* Stops the client after its current request. The records remain available until traffic_fini(). */
+/*
+ * Stops the client after its current request. The client's request records remain available until
+ * traffic_fini().
+ */
 void traffic_stop(struct traffic *traffic);
 
 /* Frees a stopped client and its records. */

@@ -165,7 +165,10 @@ Test(admin, excess_clients_are_rejected_immediately)
     }
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int i = 0; i < 10; i++) {
-        /* Repeat, because the rejection races with sending the command. */
+        /*
+         * Run this check repeatedly, because the node's rejection of the connection races with
+         * metastorectl sending its command.
+         */
         cr_assert_eq(ctl("status", NULL, NULL), 1, "%s", out);
         cr_assert_str_eq(out, "error: too many admin clients\n");
     }
@@ -282,7 +285,8 @@ Test(admin, single_node_is_sole_member_and_leader)
 Test(admin, invalid_membership_changes_are_rejected_without_effect)
 {
     static const char *const lines[] = {
-        "member remove 1",                           /* The last voter cannot be removed. */
+        /* Rejected because the last voter cannot be removed. */
+        "member remove 1",
         "member remove 7",                           /* Unknown member. */
         "member promote 7",                          /* Unknown member. */
         "member update 7 http://127.0.0.1:7",        /* Unknown member. */
@@ -316,8 +320,8 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
 Test(admin, learner_can_be_added_updated_and_removed)
 {
     /*
-     * A node can add members only if it has bound its peer port, and another test's node may be
-     * using the default port.
+     * Use a free peer port. A node can add members only if it has bound its peer port, and another
+     * test's node may be using the default port.
      */
     char url[64];
 

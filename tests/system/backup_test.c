@@ -48,7 +48,7 @@ static char *read_all(const char *url)
 
 /*
  * A writer that stores an increasing number under one key and then under a second key. In any
- * consistent state, the first key equals the second or is one higher.
+ * consistent state, the first key's value is equal to the second key's value or is higher by one.
  */
 struct pairs {
     struct http_client *client;
@@ -88,7 +88,7 @@ static void pairs_wait(struct pairs *pairs, long acked)
 {
     const struct timespec pause = {.tv_nsec = 1000 * 1000};
 
-    /* Poll, because the writer sends no notification. */
+    /* Poll, because the writer sends no notification when a write is acknowledged. */
     while (atomic_load(&pairs->acked) < acked) {
         (void)nanosleep(&pause, NULL);
     }
@@ -115,8 +115,8 @@ static long read_number(const char *url, const char *path)
 }
 
 /*
- * Asserts that a restored node has every pair acknowledged before the backup, and that both keys
- * come from one consistent state.
+ * Asserts that a restored node has every pair of writes (see struct pairs) that was acknowledged
+ * before the backup, and that the values of both keys come from one consistent state.
  */
 static void expect_pairs(const char *url, long acked_before, long acked_after)
 {
@@ -212,8 +212,9 @@ static uint64_t revision_after_restore(const char *value)
 }
 
 /*
- * A revision never identifies two different values. This holds across the original store, two
- * stores restored from the same file, and a store restored from a backup of a restored store.
+ * A revision never identifies two different values. The test compares the original store, two
+ * stores restored from the same backup file, and a store restored from a backup of a restored
+ * store.
  */
 Test(backup, revisions_are_never_reused)
 {
@@ -359,7 +360,8 @@ static void wait_leader_at(size_t position)
 
     while (cluster_state_leader(&cluster, position) == CLUSTER_NODES_MAX) {
         cr_assert_lt(ms_clock_now().ns, deadline.ns, "no leader");
-        (void)nanosleep(&pause, NULL); /* There is no notification, so poll. */
+        /* Poll, because a node sends no notification when it finds a leader. */
+        (void)nanosleep(&pause, NULL);
     }
 }
 
@@ -447,7 +449,7 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 
         /*
          * Write new data so that a new snapshot is needed. In some rounds, stop storaged first, so
-         * that only its replacement can write that snapshot.
+         * that only the next storaged process can write that snapshot.
          */
         put_numbers(1 + round);
         if (stopped) {

@@ -109,8 +109,8 @@ static inline void wait_all_serve(void)
 }
 
 /*
- * Starts a reader on one node for keys written on another, which exposes stale reads from a deposed
- * leader.
+ * Starts a background client that reads, on one node, the keys that are being written on another
+ * node. This exposes stale reads from a deposed leader.
  */
 static inline void start_reader(struct traffic *reader, size_t at)
 {

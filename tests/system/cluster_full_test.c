@@ -1,6 +1,6 @@
 /*
- * Tests for cluster members that run out of disk space. Members with space keep working, and full
- * members return errors.
+ * Tests for cluster members that run out of disk space. Members with free space keep working, and
+ * members with a full disk return errors.
  */
 #include <glob.h>
 #include <sched.h>
@@ -61,7 +61,7 @@ static bool start_three_on_small_disks(void)
     return true;
 }
 
-/* Fills a node's disk with a ballast file. free_disk() removes the file. */
+/* Fills a node's disk with a large filler file. free_disk() removes the file. */
 static void fill_disk(unsigned i)
 {
     static const char block[65536];
@@ -73,7 +73,7 @@ static void fill_disk(unsigned i)
     cr_assert_not_null(file);
     while (fwrite(block, 1, sizeof(block), file) == sizeof(block) && fflush(file) == 0) {
     }
-    (void)fclose(file); /* Expected to fail on the full disk. */
+    (void)fclose(file); /* fclose() is expected to fail, because the disk is full. */
 }
 
 static void free_disk(unsigned i)
@@ -95,8 +95,8 @@ static void put_values(unsigned at)
 }
 
 /*
- * The cluster continues without the full follower. That follower serves serializable reads but
- * rejects linearizable ones.
+ * The cluster continues without a follower whose disk is full. That follower serves serializable
+ * reads but rejects linearizable reads.
  */
 Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed)
 {
@@ -128,8 +128,8 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
 }
 
 /*
- * The follower recovers without intervention. It receives a new, smaller snapshot instead of the
- * snapshot that did not fit on its disk.
+ * A follower whose disk is too small for the leader's snapshot recovers without intervention after
+ * a delete. The follower then receives a new, smaller snapshot.
  */
 Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
 {
@@ -163,7 +163,10 @@ Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
     finish(1, 2, 3, 0);
 }
 
-/* Clients of the other nodes see at most a leadership transfer. No request fails. */
+/*
+ * When the leader's disk is full, clients of the other nodes notice at most a leadership transfer.
+ * None of their requests fail.
+ */
 Test(cluster_full, full_leader_transfers_leadership)
 {
     unsigned leader;
@@ -194,8 +197,8 @@ static bool put_is_accepted(unsigned at)
 }
 
 /*
- * Although the leader has space, it rejects puts to preserve the followers' remaining space for
- * deletes.
+ * When a majority of the members have full disks, the leader rejects puts even though its own disk
+ * has space. This preserves the followers' remaining space for deletes.
  */
 Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
 {

@@ -15,7 +15,10 @@ SYSTEM_SUITE(console);
 
 static char version[17];
 
-/* Starts the node, fetches the console page into response, and extracts the asset version. */
+/*
+ * Starts the node, fetches the console page into `response`, and extracts the version of the
+ * console's assets from the page.
+ */
 static void start_and_get_page(void)
 {
     const char *script;

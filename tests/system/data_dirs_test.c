@@ -8,8 +8,8 @@
 MEMBERS_SUITE(data_dirs);
 
 /*
- * Removes a member and adds it again with an empty data directory. This is the fix that a rejected
- * member suggests in its log output.
+ * Removes a member and adds it again with an empty data directory. A member whose data directory is
+ * rejected suggests this fix in its log output.
  */
 static void readd_member(unsigned leader, unsigned member)
 {
@@ -40,7 +40,10 @@ Test(data_dirs, member_with_lost_data_dir_is_rejected_until_readded)
     finish(1, 2, 3, 0);
 }
 
-/* The rolled-back member no longer has entries that it had acknowledged. */
+/*
+ * A member whose data directory was replaced by an older copy no longer has entries that it had
+ * acknowledged.
+ */
 Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
 {
     char copy[FILES_PATH_BYTES];
@@ -72,7 +75,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     finish(1, 2, 3, 0);
 }
 
-/* The copy needs its own peer port in order to start. */
+/* The process that uses the copied data directory needs its own peer port in order to start. */
 Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 {
     struct peer *duplicate = &peers[4];

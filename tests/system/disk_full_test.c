@@ -34,7 +34,10 @@ enum {
     TRIES_WITHOUT_SPACE = 7, /* More restarts than --restart-intensity allows for crashes. */
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     LARGE_DISK_BYTES = 1024 * 1024 * 1024,
-    /* Disk usage bound for a nearly empty store, from deploy/docs/storage.md. */
+    /*
+     * Upper bound on the disk usage of a nearly empty store, as documented in
+     * deploy/docs/storage.md.
+     */
     BOUND_BYTES = 250 * 1000 * 1000,
     LARGE_VALUE_BYTES = 1024 * 1024,
     THREADS_MAX = 32,
@@ -130,8 +133,8 @@ static bool mount_small_disk(void)
 }
 
 /*
- * Returns how much disk space to leave free. RocksDB needs free space to flush the writes it has
- * accepted, whereas the WAL preallocates its space.
+ * Returns how much disk space the test should leave free when it fills the disk. RocksDB needs free
+ * space to flush the writes it has accepted, whereas the WAL preallocates its space.
  */
 static uint64_t space_to_leave(void)
 {
@@ -147,8 +150,8 @@ static uint64_t free_disk_bytes(void)
 }
 
 /*
- * Fills the disk with a ballast file until less than left_bytes is free. Writes the file's name to
- * path.
+ * Fills the disk with a large filler file until less than left_bytes is free. Writes the file's
+ * name to `path`.
  */
 static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
 {
@@ -161,7 +164,7 @@ static void fill_disk(uint64_t left_bytes, char *path, size_t path_bytes)
     while (free_disk_bytes() >= left_bytes &&
            fwrite(block, 1, sizeof(block), file) == sizeof(block) && fflush(file) == 0) {
     }
-    (void)fclose(file); /* Expected to fail on the full disk. */
+    (void)fclose(file); /* fclose() is expected to fail, because the disk is full. */
 }
 
 /* Asserts that writes are accepted again once the node has noticed the free space. */
@@ -172,7 +175,8 @@ static void assert_writable_again(void)
             return;
         }
         ASSERT_STATUS(response.status, 507);
-        (void)usleep(50000); /* There is no notification, so poll. */
+        /* Poll, because the node sends no notification when it accepts writes again. */
+        (void)usleep(50000);
     }
     cr_assert_fail("writes are still rejected although space is available");
 }
@@ -389,7 +393,8 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * The RocksDB log can only estimate its size, and therefore the space that the next snapshot needs.
+ * When the Raft log is stored in RocksDB, the log can only estimate its own size. The space that
+ * the next snapshot needs is therefore an estimate too.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
@@ -401,7 +406,10 @@ Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, 
     node_finish(&node);
 }
 
-/* Limits the file system to count more inodes, regardless of the free bytes. */
+/*
+ * Limits the file system so that only `count` more inodes can be created, regardless of how many
+ * bytes are free.
+ */
 static void allow_files(uint64_t count)
 {
     char options[64];
@@ -413,7 +421,10 @@ static void allow_files(uint64_t count)
     cr_assert_eq(mount("none", node.data_dir, NULL, MS_REMOUNT, options), 0);
 }
 
-/* A flush that runs out of space makes storaged exit, but that exit does not count as a crash. */
+/*
+ * A RocksDB flush that runs out of space makes storaged exit, but that exit does not count as a
+ * crash.
+ */
 Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
 {
     char path[FILES_PATH_BYTES];
@@ -479,7 +490,8 @@ Test(disk_full, deleted_data_is_reclaimed_from_disk)
     since = ms_clock_now();
     while (state_megabytes() > EMPTY_MEGABYTES) {
         cr_assert_lt(ms_clock_elapsed_ms(since, ms_clock_now()), TEST_TIMEOUT_MS);
-        (void)usleep(50000); /* There is no notification, so poll. */
+        /* Poll, because the node sends no notification when it accepts writes again. */
+        (void)usleep(50000);
     }
     node_finish(&node);
 }
@@ -489,8 +501,8 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
     struct node_launch launch = {.file_bytes_max = 3 * 1024 * 1024};
 
     /*
-     * The limit is smaller than a log segment. The node must either fail to start with a message or
-     * serve reads, but never crash.
+     * The file size limit is smaller than a log segment. The node must either fail to start with an
+     * error message or serve reads. It must never crash.
      */
     node_spawn(&node, &launch);
     if (node_wait_notify(&node, "READY=1", NODE_DEADLINE_MS, NULL, 0)) {
@@ -514,7 +526,10 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, "--history", "10", NULL);
     accepted = fill();
     cr_assert_gt(accepted, 50);
-    /* Usage may exceed the limit only by the engine's reserve, which is a quarter of the limit. */
+    /*
+     * Memory usage may exceed the memory limit only by the engine's reserve, which is a quarter of
+     * the limit.
+     */
     cr_assert_lt((uint64_t)accepted * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
                  accepted);
     assert_filled(accepted);
@@ -523,7 +538,7 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     cr_assert(node_log_has(
         &node, "error storaged msg=\"rejecting puts: the memory limit has been reached"));
 
-    /* Deletes free memory once their history has been compacted. */
+    /* Deleting keys frees memory once the history of those keys has been compacted. */
     for (int i = 0; i < accepted; i++) {
         char key[32];
 
@@ -537,7 +552,10 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     node_finish(&node);
 }
 
-/* If storaged dies while memory is full, the rebuilt state must still fit. */
+/*
+ * If storaged dies while the store is at its memory limit, the rebuilt state must still fit in
+ * memory.
+ */
 Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
 {
     int accepted;
@@ -585,7 +603,7 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
-    /* The write that first hits the error has an unknown outcome (504). */
+    /* The first write that hits the file system error has an unknown outcome (status 504). */
     cr_assert_geq(http_put(client, "/other", "v", &response), 504);
     if (response.status == 504) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
@@ -612,6 +630,7 @@ Test(disk_full, read_only_disk_still_serves_reads_after_a_flush)
     if (on_rocksdb()) {
         assert_read_only_disk_serves_reads(true);
     } else {
-        node_finish(&node); /* The memory engine does not flush. */
+        /* This test does not apply to the memory engine, which never flushes its state to disk. */
+        node_finish(&node);
     }
 }

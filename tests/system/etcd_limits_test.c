@@ -178,8 +178,8 @@ static uint64_t number_of(const char *message, const char *name)
 }
 
 /*
- * Creates many watches on one stream. Checks that each watch's first event directly follows its
- * creation revision.
+ * Creates many watches on one stream. Checks that the first event of each watch has the revision
+ * that directly follows the revision at which the watch was created.
  */
 static void check_first_events(void)
 {

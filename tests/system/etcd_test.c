@@ -53,8 +53,8 @@ Test(etcd, both_apis_see_the_same_keys)
 }
 
 /*
- * A key exists as long as its lease is renewed, and is deleted with the lease. Lock sessions rely
- * on this behavior.
+ * A key attached to a lease exists as long as the lease is renewed, and is deleted when the lease
+ * ends. Lock sessions rely on this behavior.
  */
 Test(etcd, a_lease_outlives_the_workers_that_renew_it)
 {

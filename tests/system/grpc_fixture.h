@@ -114,10 +114,14 @@ struct grpc_client {
     nghttp2_session *session;
 };
 
-/* One gRPC call. Requests are sent as they are added, until is_last is set. */
+/*
+ * One gRPC call. Request messages are sent as they are added, until is_last marks the final
+ * request.
+ */
 struct grpc_call {
     int32_t id;
-    struct grpc_message request; /* The framed request that has not been sent yet. */
+    /* The request message, including its gRPC prefix, that has not been sent yet. */
+    struct grpc_message request;
     bool is_last;
     uint8_t response[4 * GRPC_MESSAGE_BYTES];
     size_t response_bytes;
@@ -233,7 +237,7 @@ static inline void grpc_send(struct grpc_client *grpc, struct grpc_call *call,
     memcpy(framed->bytes + GRPC_FRAME_BYTES, request->bytes, request->len_bytes);
     framed->len_bytes = GRPC_FRAME_BYTES + request->len_bytes;
     call->is_last = is_last;
-    /* Fails harmlessly if the stream has not started. */
+    /* This call fails harmlessly if the stream has not started yet. */
     (void)nghttp2_session_resume_data(grpc->session, call->id);
 }
 

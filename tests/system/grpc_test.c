@@ -17,7 +17,10 @@ enum {
 
 static struct grpc_client grpc;
 
-/* A client that repeats three steps on one key: put, read, and a put conditional on the version. */
+/*
+ * A client that repeats three steps on one key: a put, a read, and a put that is conditional on the
+ * key's version.
+ */
 struct caller {
     struct grpc_call call;
     unsigned done;
@@ -33,7 +36,7 @@ struct keepalive {
     struct ms_instant renewed; /* Send time of the last successful renewal. */
 };
 
-/* Returns how many times the caller has written its key before the current step. */
+/* Returns how many times the client `caller` has written its key before its current request. */
 static unsigned version_of(const struct caller *caller)
 {
     return caller->done / 3 * 2 + (caller->done % 3 > 0);
@@ -72,7 +75,10 @@ static void begin(struct caller *caller)
     }
 }
 
-/* Checks the step's response, to verify that no write was lost or applied twice. */
+/*
+ * Checks the response to the client's current request, to verify that no write was lost or applied
+ * twice.
+ */
 static void check(struct caller *caller)
 {
     struct grpc_field message = {0};
@@ -134,8 +140,8 @@ static void handle_responses(struct caller *callers, struct keepalive *keepalive
 }
 
 /*
- * Runs until every client has had two more responses, so that each has completed a request sent
- * after this call.
+ * Runs the clients until each has received two more responses. Each client has then completed a
+ * request that it sent after this function was called.
  */
 static void serve_all(struct caller *callers, struct keepalive *keepalive)
 {

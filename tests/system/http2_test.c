@@ -153,7 +153,8 @@ Test(http2, windows_that_close_and_open_again)
 
     node_start(&node, NULL);
     fd = connect_h2("", 0);
-    for (uint32_t id = 1; id < 2000; id += 2) { /* The responses are never read. */
+    /* Send many requests and never read their responses. */
+    for (uint32_t id = 1; id < 2000; id += 2) {
         (void)send_request(fd, get, sizeof(get) - 1, "/metrics", END_STREAM, id);
     }
     (void)send_frame(fd, SETTINGS, 0, 0, window_closed, 6);
@@ -216,7 +217,7 @@ Test(http2, unread_responses_are_bounded)
     node_finish(&node);
 }
 
-/* With many unfinished request bodies, the node stops opening flow-control windows. */
+/* When many request bodies are unfinished, the node stops opening the flow-control windows. */
 Test(http2, unfinished_bodies_are_bounded)
 {
     static const char part[16384];
@@ -249,7 +250,7 @@ Test(http2, rapid_reset_is_harmless)
     node_finish(&node);
 }
 
-/* Floods of frames that cost the client nothing and do no useful work. */
+/* Floods the node with frames that cost the client nothing and do no useful work. */
 Test(http2, flood_of_no_op_frames_gets_goaway)
 {
     static const struct {
@@ -362,8 +363,8 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * Range reads run in small steps, so many reads start before the first response reveals that the
- * client is not reading.
+ * Range reads are executed in small steps, so many of them start before the first response reveals
+ * that the client is not reading its responses.
  */
 Test(http2, unread_range_responses_are_bounded)
 {

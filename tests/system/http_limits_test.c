@@ -35,8 +35,8 @@ static int exchange(const char *text)
 }
 
 /*
- * Like exchange(), but keeps the connection open. The node must respond without waiting for the
- * rest of the request.
+ * Like exchange(), but the client keeps its side of the connection open. The node must respond
+ * without waiting for the rest of the request.
  */
 static int exchange_open(const char *text)
 {
@@ -249,7 +249,7 @@ Test(http_limits, unknown_http2_frames_are_not_logged)
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
                                   "\0\0\0\4\0\0\0\0\0"; /* SETTINGS */
     static const char unknown[] = "\0\0\0\x4d\0\0\0\0\0";
-    /* The PING's echo shows that all earlier frames were processed. */
+    /* The node's acknowledgment of this PING shows that all earlier frames were processed. */
     static const char ping[] = "\0\0\x08\x06\0\0\0\0\0pingdata";
     char reply[1024];
     size_t len_bytes = 0;
@@ -294,8 +294,8 @@ Test(http_limits, slow_clients_time_out_without_blocking_others)
         cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), LIMIT_MS,
                      "%d slow connections are still open", open_count);
         /*
-         * Other clients are served while the slow ones send one byte at a time. The server's header
-         * timeout ends this loop.
+         * Other clients are served while the slow clients send one byte at a time. This loop ends
+         * when the server's timeout for request headers expires.
          */
         ASSERT_STATUS(http_put(client, "/fast", "x", &response), 204);
         (void)poll(waits, SLOW, 500);

@@ -1,7 +1,8 @@
 /*
  * Interrupts a node at each step of discarding a corrupt log prefix (storaged/README.md). The node
- * first saves its state and records that in the log. If interrupted after that point, the node must
- * recover. If interrupted earlier, it must fail to start without destroying any data.
+ * first saves its state, and then writes a log record saying that the state is saved. If the node
+ * is interrupted after writing that record, it must recover. If it is interrupted earlier, it must
+ * fail to start without destroying any data.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -20,7 +21,7 @@ SYSTEM_SUITE(log_repair);
 
 enum {
     KEYS = 20,
-    NEW_BLOCKS_MAX = 16 /* Upper limit on the blocks that a repair writes. */
+    NEW_BLOCKS_MAX = 16 /* Upper limit on the number of blocks that a log repair writes. */
 };
 
 enum failure {
@@ -28,10 +29,11 @@ enum failure {
     POWER_CUT
 };
 
-/* A repair step, which is complete once its record is in the new segment. */
+/* One step of the log repair. The step is complete once its record is in the new log segment. */
 struct step {
     enum wal_record_type record;
-    raft_index index; /* Minimum index in a snapshot or compaction record. */
+    /* The step's snapshot or compaction record must have at least this log index. */
+    raft_index index;
     char path[FILES_PATH_BYTES];
 };
 
@@ -78,8 +80,8 @@ static const char *key_of(int number)
 }
 
 /*
- * Corrupts the entries in the middle of the log, where a binary search for terms starts. A second
- * call undoes the corruption.
+ * Corrupts the entries in the middle of the log, where a binary search for terms starts. Calling
+ * this function again undoes the corruption.
  */
 static void flip_bits(void)
 {

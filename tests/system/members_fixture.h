@@ -331,7 +331,8 @@ static inline void finish(unsigned first, ...)
     }
     va_end(arguments);
     for (unsigned i = 1; i <= PEERS; i++) {
-        peers[i].node.passed = true; /* Includes nodes that never ran or have already exited. */
+        /* Mark every node as passed, including nodes that never ran or have already exited. */
+        peers[i].node.passed = true;
     }
 }
 

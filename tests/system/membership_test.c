@@ -118,8 +118,8 @@ Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
     wait_caught_up(away, leader);
     node_stop(&peers[away].node);
     /*
-     * Write more than raftd caches for lagging followers, and continue until the log has been
-     * compacted.
+     * Write more entries than raftd caches for lagging followers, and continue until the log has
+     * been compacted.
      */
     for (int i = 0; i < 1500 || (i < 6000 && status_number_at(leader, "first_index") < 500); i++) {
         (void)snprintf(path, sizeof(path), "/key-%d", i % 50);
@@ -190,8 +190,9 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * If a second member is added with a wrong URL, it might never connect, so the first member must
- * stay available in the meantime. Once the second member starts, it announces its real address.
+ * A single node must stay available after a second member is added, because a member that is added
+ * with a wrong URL might never connect. Once the second member starts, it announces its real
+ * address.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {
@@ -248,7 +249,7 @@ Test(membership, joining_node_waits_until_it_is_added)
     finish(1, 2, 3, 4, 0);
 }
 
-/* The counters are updated once per tick, so they can lag briefly. */
+/* The peer traffic counters are updated once per Raft tick, so they can lag briefly. */
 Test(membership, traffic_between_members_shows_in_the_metrics)
 {
     static const char *const names[] = {
@@ -305,8 +306,8 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
         ASSERT_STATUS(http_put(peers[i].client, "/other", value, &response), 413);
     }
     /*
-     * With storaged stopped, raftd can send only part of the entry. The first round then kills
-     * storaged, and the second round kills raftd.
+     * While storaged is suspended, raftd can send it only part of the large entry. The first
+     * iteration then kills storaged, and the second iteration kills raftd.
      */
     for (unsigned i = 0; i < 2; i++) {
         pid_t storaged = admin_kill_worker(&peers[3].node, "storaged", SIGSTOP);

@@ -128,7 +128,10 @@ Test(notify, activated_socket_serves_the_api)
     passed = http_client_create(url);
     ASSERT_STATUS(http_put(passed, "/k", "v", &response), 204);
 
-    /* Like every listening socket, the passed socket survives a restart of apid. */
+    /*
+     * Like every listening socket, the socket passed by socket activation survives a restart of
+     * apid.
+     */
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     http_client_destroy(passed);
     passed = http_client_create(url);

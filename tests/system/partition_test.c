@@ -1,7 +1,7 @@
 /*
- * Tests for a leader that is partitioned from its peers in one or both directions. It must step
- * down, acknowledge no writes, and serve only serializable reads. A leader that was suspended must
- * not act as the leader after it resumes.
+ * Tests for a leader that is partitioned from its peers in one or both directions. Such a leader
+ * must step down, acknowledge no writes, and serve only serializable reads. A leader that was
+ * suspended must not act as the leader after it resumes.
  */
 #include <signal.h>
 
@@ -23,7 +23,11 @@ CLUSTER_SUITE(partition);
 
 enum direction {
     BOTH_WAYS,
-    TO_THE_LEADER,  /* The leader receives nothing, but its heartbeats still prevent elections. */
+    /*
+     * Messages to the leader are dropped, but the leader's heartbeats still arrive and prevent
+     * elections.
+     */
+    TO_THE_LEADER,
     FROM_THE_LEADER /* The leader's messages are dropped. */
 };
 
@@ -123,8 +127,8 @@ Test(partition, leader_that_cannot_send_steps_down)
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
 
 /*
- * Suspends the leader's processes, like a paused virtual machine. They resume with their leader
- * state intact.
+ * Suspends the leader's processes, as if its virtual machine were paused. When the processes
+ * resume, the node still considers itself the leader.
  */
 static void suspend_leader(const char *const *arguments)
 {

@@ -78,7 +78,10 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
     node_finish(&node);
 }
 
-/* The shutdown checkpoint is valid for only one startup, because it lacks all later writes. */
+/*
+ * The checkpoint written at shutdown is valid for only one startup, because it lacks all later
+ * writes.
+ */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
     node_start(&node, NULL);
@@ -310,8 +313,8 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
     find_log_end(path, sizeof(path), &end);
     for (int i = 0; i < 12; i++) {
         /*
-         * Samples offsets, including the first and last byte of the block. Unit tests cover every
-         * offset.
+         * Truncate the segment at a sample of offsets, including the first and last byte of its
+         * last block. Unit tests cover every offset.
          */
         off_t last_block = (end - 1) / BLOCK_BYTES * BLOCK_BYTES;
         off_t cut =
@@ -364,7 +367,10 @@ Test(recovery_by_default, mid_log_corruption_fails_startup_with_file_and_offset)
     cr_assert(node_log_has(&node, strrchr(path, '/') + 1), "the message names the file");
     cr_assert(node_log_has(&node, "offset"), "the message names the offset");
 
-    /* The failed startup must not have changed anything, so restoring the bit fixes the node. */
+    /*
+     * The failed startup must not have changed any file, so flipping the bit back lets the node
+     * start.
+     */
     byte ^= 0x10;
     fd = open(path, O_RDWR | O_CLOEXEC);
     cr_assert_eq(pwrite(fd, &byte, 1, at), 1);
@@ -417,7 +423,8 @@ Test(recovery_by_default, a_corrupt_newest_snapshot_is_not_trusted)
         free(data);
     }
     /*
-     * No valid snapshot remains and the log is compacted, so startup must fail and name the file.
+     * No valid snapshot remains and the log is compacted, so startup must fail with a message that
+     * names the corrupt snapshot file.
      */
     status = node_run(&node, &(struct node_launch){0});
     cr_assert_eq(status, 1, "exit status %d", status);
@@ -451,7 +458,8 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
 }
 
 /*
- * A missing log looks like a new node, but the identity file records that the directory was used.
+ * Without its log, a node looks like a new node, but the identity file records that the data
+ * directory has been used before.
  */
 Test(recovery_by_default, missing_log_directory_fails_startup)
 {
@@ -516,8 +524,9 @@ static long last_replayed(void)
 }
 
 /*
- * Simulates a power failure and takes a file lease on a file that storaged opens before replay. The
- * next storaged blocks while opening that file until the returned descriptor is closed.
+ * Simulates a power failure and takes a file lease (see fcntl(2)) on a file that storaged opens
+ * before it replays the log. The next storaged blocks while opening that file until the returned
+ * descriptor is closed.
  */
 static int cut_power_and_hold_storaged(void)
 {
@@ -530,7 +539,7 @@ static int cut_power_and_hold_storaged(void)
         files_path(path, sizeof(path), "%s/raft-rocksdb/LOCK", node.node_dir);
     } else {
         files_path(path, sizeof(path), "%s/%s/owner", node.memory_dir, names[0]);
-        /* Makes the memory files appear to be from an earlier boot. */
+        /* Make the files in the memory directory appear to be from an earlier boot. */
         cr_assert_eq(truncate(path, 0), 0);
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -544,7 +553,8 @@ static int cut_power_and_hold_storaged(void)
 
 Test(recovery, interrupted_replay_resumes_at_the_next_start)
 {
-    static char large[600000]; /* Large enough that each replay batch holds only one value. */
+    /* This value is so large that each batch of the log replay holds only one value. */
+    static char large[600000];
     const int puts = 8;
     long first;
     int held;
@@ -559,7 +569,7 @@ Test(recovery, interrupted_replay_resumes_at_the_next_start)
     held = cut_power_and_hold_storaged();
     node_spawn(&node, &(struct node_launch){0});
     while (fcntl(held, F_GETLEASE) != F_UNLCK) {
-        (void)usleep(5000); /* Poll until storaged blocks on the file. */
+        (void)usleep(5000); /* Poll until storaged blocks while opening the leased file. */
     }
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     while (strcmp(admin_worker(&node, "storaged").state, "stopping") != 0) {

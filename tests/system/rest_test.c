@@ -488,7 +488,10 @@ Test(rest, key_with_ttl_expires_unless_overwritten)
     node_finish(&node);
 }
 
-/* DELETE /2 could mean either the key or member 2, so it is rejected while the key exists. */
+/*
+ * DELETE /2 could mean either the key "/2" or member 2, so the request is rejected while that key
+ * exists.
+ */
 Test(rest, delete_of_numeric_path_conflicts_while_the_key_exists)
 {
     node_start(&node, NULL);

@@ -161,7 +161,10 @@ Test(restore, out_of_space_leaves_no_files)
     cr_assert_not_null(strstr(out, backup_path), "%s", out);
     cr_assert_eq(files_list(target, "", names, NAMES_MAX), 0);
     cr_assert_eq(back_up(&node), 0, "%s", out);
-    /* The first limit is too small for the snapshot, and the second is too small for the log. */
+    /*
+     * The first file size limit is too small for the snapshot, and the second limit is too small
+     * for the log.
+     */
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
     files_path(command, sizeof(command), "%s restore %s --data-dir %s", node_ctl(), backup_path,
                data_dir);
@@ -297,7 +300,8 @@ Test(restore, check_distinguishes_running_valid_and_corrupt)
     free(data);
     cr_assert(check_reports_valid(node.data_dir), "%s", out);
 
-    node_start(&node, NULL); /* The checks must not have changed the directory. */
+    /* Running `metastorectl check` must not have changed the data directory. */
+    node_start(&node, NULL);
     node_finish(&node);
     cr_assert_eq(RUN(node_ctl(), "check", node.dir), 1);
     cr_assert_not_null(strstr(out, "is not a data dir"), "%s", out);

@@ -153,8 +153,8 @@ Test(rocksdb, data_of_another_backend_is_rejected)
 }
 
 /*
- * A flush is enough for log compaction. No snapshot is written, and none is needed after a power
- * failure.
+ * A RocksDB flush is enough to allow log compaction. No snapshot is written, and no snapshot is
+ * needed to recover from a power failure.
  */
 Test(rocksdb, log_is_compacted_after_flushes)
 {
@@ -219,7 +219,10 @@ Test(rocksdb, a_corrupt_state_is_rejected_and_named)
     }
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = arguments}), 1);
     cr_assert(node_log_has(&node, state), "the message names the directory");
-    /* Once the corrupt state is moved away, the node rebuilds it from the complete log. */
+    /*
+     * Once the corrupt state directory is moved away, the node rebuilds its state from the complete
+     * log.
+     */
     files_path(path, sizeof(path), "%s/moved", node.dir);
     cr_assert_eq(rename(state, path), 0);
     node_start(&node, "--rocksdb", NULL);
@@ -239,7 +242,7 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
     node_start(&node, "--rocksdb", NULL);
     put_numbers(0, 5);
     node_stop(&node);
-    files_copy_tree(wal, kept); /* Simulates an operator's backup of only the log. */
+    files_copy_tree(wal, kept); /* Simulate an operator who backs up only the log. */
     node_start(&node, "--rocksdb", NULL);
     reconnect();
     put_numbers(5, 10);
@@ -252,7 +255,8 @@ Test(rocksdb, log_older_than_the_state_is_rejected)
 }
 
 /*
- * The listing spans several IPC pages from storaged to apid, and several HTTP pages to the client.
+ * The key listing is so long that storaged sends it to apid in several pages, and the client needs
+ * several HTTP requests to fetch it.
  */
 Test(rocksdb, long_listings_are_complete)
 {

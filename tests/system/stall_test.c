@@ -81,8 +81,9 @@ static void make_leader(size_t position)
 }
 
 /*
- * Waits until the supervisor has marked a new node's data directory as in use. This is the
- * supervisor's last write, and it would block the supervisor on a frozen disk.
+ * Waits until the supervisor has marked a new node's data directory as in use. That mark is the
+ * supervisor's last disk write, and the write would block the supervisor if the disk were already
+ * frozen.
  */
 static void wait_marked_in_use(const struct node *node)
 {

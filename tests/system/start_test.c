@@ -161,7 +161,7 @@ Test(start, file_in_place_of_log_dir_exits_1)
     node_finish(&node);
 }
 
-/* File permissions do not stop root, so use /proc in that case. */
+/* File permissions do not stop root from writing, so use /proc if the test runs as root. */
 Test(start, read_only_data_dir_exits_1)
 {
     const char *read_only = "/proc/metastore";

@@ -53,7 +53,7 @@ Test(supervise, killed_worker_fails_no_request)
     node_finish(&node);
 }
 
-/* External kills do not count toward the restart limit. */
+/* A worker that is killed by another process does not count toward the restart limit. */
 Test(supervise, kills_from_outside_are_not_counted)
 {
     node_start(&node, "--restart-intensity", "2", NULL);
@@ -305,8 +305,9 @@ static bool stop_among_busy_clients(void)
 }
 
 /*
- * Shutdown drains connections. A recently active client gets "Connection: close" in its next
- * response, because closing silently would often race with a request in flight.
+ * Shutdown lets open connections finish their requests. A recently active client gets "Connection:
+ * close" in its next response, because closing the connection without notice would often race with
+ * a request in flight.
  */
 Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {
@@ -321,7 +322,8 @@ Test(supervise, shutdown_sends_connection_close_to_active_clients)
 }
 
 /*
- * Shutdown waits for accepted requests unless a second signal arrives. The exit status is still 0.
+ * Shutdown waits for accepted requests unless a second signal arrives. Even after a second signal,
+ * the exit status is 0.
  */
 Test(supervise, second_signal_forces_shutdown)
 {

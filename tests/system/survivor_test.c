@@ -136,8 +136,8 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /*
- * From the second round on, the log begins with the entry at which the previous restore made the
- * revision jump ahead.
+ * From the second round on, the log begins with the entry that the previous restore added to make
+ * the revision jump ahead.
  */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
@@ -226,7 +226,10 @@ static void expect_whole_restore(void)
 
 Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
 {
-    /* The first size is too small to start the replay, and the second is too small to finish it. */
+    /*
+     * The first file system size is too small to start replaying the log, and the second size is
+     * too small to finish the replay.
+     */
     static const char *const too_small[] = {"size=1m", "size=16m"};
 
     if (unshare(CLONE_NEWNS) != 0 ||
@@ -246,7 +249,10 @@ Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
     expect_whole_restore();
 }
 
-/* A restore has reached a stage once the named file occupies at least this many bytes. */
+/*
+ * A stage of a restore. The restore has reached the stage once the named file occupies at least the
+ * given number of bytes.
+ */
 struct stage {
     const char *name;
     int bytes;

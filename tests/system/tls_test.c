@@ -121,7 +121,7 @@ Test(tls, a_reload_takes_the_new_certificate_and_keeps_connections)
 
     /* The existing connection keeps working, and new connections get the new certificate. */
     ASSERT_STATUS(http_get(open_before, "/k", &response), 200);
-    after = tls_client(cert); /* Trusts only the second certificate. */
+    after = tls_client(cert); /* This client trusts only the second certificate. */
     ASSERT_STATUS(http_get(after, "/k", &response), 200);
     http_client_destroy(after);
     http_client_destroy(open_before);
@@ -217,8 +217,8 @@ Test(tls, the_last_good_pair_outlives_apid)
     cr_assert_not_null(strstr(out, "key.pem: key values mismatch"), "%s", out);
     for (int i = 0; i < 2; i++) {
         /*
-         * After this second restart, apid inherits the certificate and key from a predecessor that
-         * never read the files itself.
+         * After this second restart, apid inherits the certificate and key from the previous apid
+         * process, which never read the files itself.
          */
         (void)admin_kill_worker(&node, "apid", SIGKILL);
         assert_served(first);
@@ -244,7 +244,8 @@ Test(tls, noise_instead_of_a_handshake_does_no_harm)
             bytes[j] = (uint8_t)test_random(&state);
         }
         if (i % 2 == 0) {
-            memcpy(bytes, "\x16\x03\x01\x01\xfa", 5); /* Resembles a TLS handshake record. */
+            /* These bytes resemble the start of a TLS handshake record. */
+            memcpy(bytes, "\x16\x03\x01\x01\xfa", 5);
         }
         (void)http_raw_exchange(node.port, bytes, sizeof(bytes), reply, sizeof(reply));
     }

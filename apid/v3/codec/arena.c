@@ -5,7 +5,8 @@
 #include <string.h>
 
 /*
- * The first block is enough for most messages, and is small enough for malloc's per-thread cache.
+ * Size of the arena's first block. It is large enough for most messages, and small enough for
+ * malloc's per-thread cache.
  */
 #define FIRST_BLOCK_BYTES 992
 #define BLOCK_BYTES       4096
@@ -73,7 +74,10 @@ void *v3_list_add(struct v3_arena *arena, struct v3_list *list, size_t item_byte
 {
     size_t count = list->count;
 
-    /* The capacity is the count rounded up to a power of two, so it does not need to be stored. */
+    /*
+     * The list's capacity is its item count rounded up to a power of two, so the capacity does not
+     * need to be stored.
+     */
     if (count == 0 || (count >= LIST_CAPACITY_MIN && (count & (count - 1)) == 0)) {
         size_t capacity = count == 0 ? LIST_CAPACITY_MIN : count * 2;
         void *items = v3_arena_alloc(arena, capacity * item_bytes);

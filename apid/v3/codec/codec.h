@@ -19,7 +19,8 @@ struct v3_codec {
     /*
      * Decodes one message from the front of *text into `message`, a struct described by `type`.
      * Pointers in the message refer to the text or the arena. In protobuf, the entire text is one
-     * message. In JSON, the text may hold several messages, and a blank text is the empty message.
+     * message. In JSON, the text may hold several messages, and blank text decodes to an empty
+     * message.
      *
      *   MS_OK        *text is advanced past the message.
      *   MS_EINVAL    The text is malformed. err (may be NULL) holds a reason for the client.

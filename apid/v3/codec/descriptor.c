@@ -69,7 +69,7 @@ static bool make_type_reference(const char *name, struct v3_arena *arena, struct
     return text != NULL;
 }
 
-/* Returns "package.Service" from the call's path, which is "/package.Service/Method". */
+/* Returns "package.Service" from the method's gRPC path, which is "/package.Service/Method". */
 static struct v3_span service_of(const struct v3_call *call)
 {
     const char *name = call->grpc_path + 1;
@@ -84,8 +84,8 @@ static struct v3_span method_of(const struct v3_call *call)
 }
 
 /*
- * Returns true if `call` is the first of its service. The calls of a service are adjacent in
- * v3_calls.
+ * Returns true if `call` is the first method of its service. The methods of a service are adjacent
+ * in v3_calls.
  */
 static bool is_first_of_service(const struct v3_call *call)
 {
@@ -96,8 +96,8 @@ static bool is_first_of_service(const struct v3_call *call)
 }
 
 /*
- * Returns the unqualified name of the call's service, or an empty span if the service is not in
- * `package`.
+ * Returns the unqualified name of the service that the method `call` belongs to. Returns an empty
+ * span if that service is not in `package`.
  */
 static struct v3_span service_in(const struct v3_call *call, const char *package)
 {
@@ -295,7 +295,8 @@ static bool describe_method(const struct v3_call *call, struct v3_arena *arena,
 }
 
 /*
- * Describes the services in `package`. Relies on the calls of a service being adjacent in v3_calls.
+ * Builds the descriptors of the services in `package`. The methods of each service must be adjacent
+ * in v3_calls.
  */
 static bool describe_services(const char *package, struct v3_arena *arena,
                               struct v3_file_descriptor *out)

@@ -1,8 +1,8 @@
 /*
  * Generates protobuf file descriptors from messages.def and calls.def, for gRPC server reflection.
  *
- * There is one .proto file per package, under its upstream name. Descriptors are built on demand,
- * because requests are rare and take only a few hundred microseconds.
+ * There is one .proto file per package, named as in the upstream project. Descriptors are built on
+ * demand, because reflection requests are rare and take only a few hundred microseconds.
  */
 #ifndef METASTORE_APID_V3_CODEC_DESCRIPTOR_H
 #define METASTORE_APID_V3_CODEC_DESCRIPTOR_H

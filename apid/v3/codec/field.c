@@ -22,7 +22,10 @@ void *v3_field_set(const struct v3_field *field, void *message)
     if (field->is_case) {
         uint32_t *which = (uint32_t *)((uint8_t *)message + field->which_offset);
 
-        /* The union may still hold the value of a different case, which is not a valid pointer. */
+        /*
+         * Clear the message pointer. The union may still hold the value of a different oneof case,
+         * which is not a valid pointer.
+         */
         if (*which != field->number && field->kind == V3_SUB) {
             *(void **)value = NULL;
         }

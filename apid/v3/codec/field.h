@@ -1,6 +1,6 @@
 /*
- * Reads and writes message fields through their descriptors. Both codecs are built on these
- * functions.
+ * Reads and writes message fields through their descriptors. The protobuf and JSON codecs are both
+ * built on these functions.
  */
 #ifndef METASTORE_APID_V3_CODEC_FIELD_H
 #define METASTORE_APID_V3_CODEC_FIELD_H
@@ -59,8 +59,8 @@ static inline const void *v3_field_get(const struct v3_field *field, const void 
 }
 
 /*
- * Returns the message for a value of kind V3_SUB. A list stores its messages inline, whereas a
- * singular field stores a pointer.
+ * Returns the nested message that is stored in a field of kind V3_SUB. A repeated field stores its
+ * messages inline, whereas a singular field stores a pointer.
  */
 static inline const void *v3_sub_get(const struct v3_field *field, const void *value)
 {
@@ -73,15 +73,17 @@ static inline const void *v3_sub_get(const struct v3_field *field, const void *v
 void v3_number_set(const struct v3_field *field, void *value, uint64_t number);
 
 /*
- * Returns a pointer to the field's storage in `message`. If the field belongs to a oneof, it
- * becomes the selected case.
+ * Returns a pointer to the field's storage in `message`. If the field belongs to a oneof, also
+ * makes the field the selected case.
  */
 void *v3_field_set(const struct v3_field *field, void *message);
 
 /*
- * Returns the address at which to store the next decoded value of a field. `value` is the pointer
- * that v3_field_set() returned. The result is a new item for a list, the nested message (created if
- * needed) for a message field, and `value` itself otherwise. Returns NULL if the arena is full.
+ * Returns the address at which to store the next decoded value of a field, or NULL if the arena is
+ * full. `value` is the pointer that v3_field_set() returned.
+ *
+ * For a repeated field, the result is a newly appended item. For a message field, it is the nested
+ * message, which is created if needed. For any other field, it is `value` itself.
  */
 void *v3_value_add(struct v3_arena *arena, const struct v3_field *field, void *value);
 

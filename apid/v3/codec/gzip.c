@@ -44,8 +44,8 @@ static int grow(struct output *output, size_t wanted)
 }
 
 /*
- * Decompresses until the output buffer is full or a gzip member ends. Sets *is_complete at the end
- * of the last member.
+ * Decompresses until the output buffer is full or a gzip member ends. (A gzip file is a series of
+ * members, each compressed separately.) Sets *is_complete at the end of the last member.
  */
 static int inflate_some(z_stream *stream, struct output *output, bool *is_complete)
 {

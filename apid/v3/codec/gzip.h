@@ -11,7 +11,7 @@
 
 /*
  * Decompresses gzip data (RFC 1952), concatenating the contents if there are several gzip members.
- * max_bytes limits the output, because a kilobyte can expand to a megabyte.
+ * max_bytes limits the output, because a kilobyte of input can expand to a megabyte.
  *
  *   MS_OK        *out holds *out_bytes of data, and the caller must free it.
  *   MS_ECORRUPT  The input is not valid gzip data.

@@ -21,8 +21,9 @@ static bool is_digit(uint8_t byte)
 }
 
 /*
- * Appends a digit to the magnitude. Zeros are only counted in *zeros until a nonzero digit follows,
- * so that trailing zeros go into the exponent and cannot cause an overflow.
+ * Appends a decimal digit to number->magnitude. A zero is not appended right away, but is counted
+ * in *zeros until a nonzero digit follows. Trailing zeros therefore go into the exponent and cannot
+ * cause an overflow.
  */
 static void add_digit(struct number *number, long *zeros, unsigned digit)
 {

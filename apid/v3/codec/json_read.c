@@ -19,8 +19,8 @@ struct reader {
 };
 
 /*
- * Reports a syntax error at position `at`. At the end of the input, returns MS_EAGAIN instead,
- * because more data may follow.
+ * Reports a JSON syntax error at position `at`. If `at` is the end of the input, returns MS_EAGAIN
+ * instead, because more data may follow.
  */
 static int reject(const struct reader *reader, const uint8_t *at, const char *reason)
 {
@@ -76,9 +76,9 @@ static int scan_string(struct reader *reader, struct ms_json_string *out)
 }
 
 /*
- * Consumes a string and returns its decoded contents. A string with escapes is decoded into a
- * writable copy in the arena. If `copy` is not NULL, *copy is set to that copy, or to NULL if the
- * string has no escapes.
+ * Consumes a JSON string and returns its decoded contents. A string with escapes is decoded into a
+ * writable buffer in the arena. If the `copy` argument is not NULL, *copy receives that buffer, or
+ * NULL if the string has no escapes.
  */
 static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
 {
@@ -223,8 +223,8 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
 }
 
 /*
- * Reads one name and value of an object. *seen detects duplicates: it has one bit per field, and
- * bit 31 for the oneof.
+ * Reads one name-value pair of a JSON object. *seen is a bit set that detects duplicate names. It
+ * has one bit per message field, and uses bit 31 for the message's oneof.
  */
 static int read_member(struct reader *reader, const struct v3_type *type, void *message,
                        uint32_t *seen)

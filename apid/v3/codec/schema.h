@@ -31,14 +31,21 @@ struct v3_enumeration {
 struct v3_field {
     uint8_t number;
     uint8_t kind; /* An enum v3_kind. */
-    bool is_list; /* The field is repeated, and is stored as a struct v3_list (arena.h). */
-    /* The field is a oneof case, present only if the message's `which` equals `number`. */
+    /* True if the field is repeated. A repeated field is stored as a struct v3_list (arena.h). */
+    bool is_list;
+    /*
+     * True if the field belongs to a oneof. Such a field is present only if the message's `which`
+     * member equals the field's number.
+     */
     bool is_case;
     uint16_t offset;
     uint16_t which_offset; /* Offset of the message's `which` member, for a oneof case. */
     uint16_t item_bytes;   /* Size of one item, for a repeated field. */
     uint16_t name_bytes;
-    /* The name with quotes and a colon, such as "\"lease\":". name_bytes counts only the name. */
+    /*
+     * The field's JSON name with quotes and a colon, such as "\"lease\":". name_bytes excludes the
+     * quotes and the colon.
+     */
     const char *json_name;
     const struct v3_type *type;               /* Message type of a V3_SUB field. */
     const struct v3_enumeration *enumeration; /* Enum type of a V3_ENUM field. */

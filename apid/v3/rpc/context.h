@@ -36,11 +36,17 @@ struct v3 {
     enum ms_outage outage;      /* The outage that was last applied to the long-lived calls. */
     bool has_leader;            /* Whether there was a leader at the last check. */
     struct ms_instant poll_at;  /* Time of the next check for leader changes and deadlines. */
-    /* Lower bound on the deadlines of all long-lived calls, or 0 if none has one. */
+    /*
+     * No long-lived call has a deadline earlier than this time. 0 if no such call has a deadline.
+     */
     struct ms_instant earliest_deadline;
     size_t renewals;  /* Number of lease renewals in progress. */
     bool is_draining; /* Set when apid starts shutting down, so that the streams are ended. */
-    struct ms_queue yielded; /* Streams that have more requests but yielded to other calls. */
+    /*
+     * Streaming RPCs that still have requests to process, but were paused so that other RPCs can
+     * run.
+     */
+    struct ms_queue yielded;
     /* Calls that wait for a later event loop iteration to decompress a request. */
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;

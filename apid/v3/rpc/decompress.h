@@ -1,9 +1,9 @@
 /*
  * Decompresses gRPC requests (grpc-encoding), with limits that all calls share.
  *
- * A kilobyte can expand to a megabyte, which costs both time and memory. Each event loop iteration
- * therefore decompresses a bounded amount, and decompressed data counts toward a memory limit until
- * its request completes.
+ * A kilobyte of compressed data can expand to a megabyte, which costs both time and memory. Each
+ * event loop iteration therefore decompresses a bounded amount, and decompressed data counts toward
+ * a memory limit until its request completes.
  */
 #ifndef METASTORE_APID_V3_RPC_DECOMPRESS_H
 #define METASTORE_APID_V3_RPC_DECOMPRESS_H
@@ -13,8 +13,8 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
- * Returns true if this event loop iteration may decompress another message. Otherwise queues the
- * call for a later iteration and returns false.
+ * Returns true if this event loop iteration may decompress another message. Otherwise queues `rpc`
+ * for a later iteration and returns false.
  */
 bool decompress_may_begin(struct rpc *rpc);
 
@@ -25,17 +25,20 @@ bool decompress_may_begin(struct rpc *rpc);
 enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
 
 /*
- * Frees the buffer of the call's current request and removes the call from the wait queue. Call it
- * when the request completes or the call ends.
+ * Frees the buffer that holds the RPC's current request, and removes the RPC from the queue of
+ * calls waiting to decompress. Call this function when the request completes or the RPC ends.
  */
 void decompress_release(struct rpc *rpc);
 
-/* Resets the decompression budget at the start of an event loop iteration. */
+/*
+ * Resets the count of bytes decompressed in this event loop iteration. Called at the start of each
+ * iteration.
+ */
 void decompress_begin_iteration(struct v3 *v3);
 
 /*
- * Dequeues and returns the call that has waited longest. Returns NULL if none is waiting or this
- * iteration's budget is exhausted.
+ * Dequeues and returns the RPC that has waited longest to decompress a request. Returns NULL if no
+ * RPC is waiting, or if this event loop iteration has reached its decompression limit.
  */
 struct rpc *decompress_next_waiter(struct v3 *v3);
 

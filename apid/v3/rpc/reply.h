@@ -8,8 +8,8 @@
  *            {"error":...}, with an error code  a final {"error":...} line
  *
  * The returned responses can be passed to http_respond(), http_send() and http_end(). Their memory
- * belongs to the exchange. Stream messages are allocated separately, because their number is
- * unbounded.
+ * is freed when the HTTP request ends. The messages of a streaming response are allocated
+ * separately, because their number is unbounded.
  */
 #ifndef METASTORE_APID_V3_RPC_REPLY_H
 #define METASTORE_APID_V3_RPC_REPLY_H
@@ -27,7 +27,8 @@ struct reply {
     struct http_exchange *exchange;
     const struct v3_call *call;
     const struct v3_codec *codec; /* v3_proto for gRPC, or v3_json for the JSON gateway. */
-    bool send_accept_encoding;    /* Add grpc-accept-encoding to the trailers of an error. */
+    /* If true, an error response includes grpc-accept-encoding in its trailers. */
+    bool send_accept_encoding;
 };
 
 /* Returns true if the call uses gRPC rather than JSON. */
@@ -45,12 +46,15 @@ void reply_send(const struct reply *reply, const void *message);
 /* Returns the status and headers that precede the first message of a stream. */
 struct response reply_headers(const struct reply *reply);
 
-/* Returns the end of a streaming response. For gRPC, its trailers hold `code` and `text`. */
+/*
+ * Returns the struct response that ends a stream, for use with http_end(). For gRPC, its trailers
+ * hold `code` and `text`.
+ */
 struct response reply_end(const struct reply *reply, enum v3_code code, const char *text);
 
 /*
- * Returns the final error line of a JSON stream, which has no trailers. Returns an empty span for
- * gRPC.
+ * Returns the line that reports an error at the end of a JSON stream, because JSON streams have no
+ * trailers. Returns an empty span for gRPC.
  */
 struct v3_span reply_error_chunk(const struct reply *reply, enum v3_code code, const char *text);
 

@@ -16,17 +16,20 @@
 /* Arena limit for building a response, which needs one struct per key. */
 #define RESPONSE_ARENA_BYTES ((size_t)MS_READ_BODY_MAX)
 /*
- * A gRPC message may exceed the request size limit by this many bytes before it is rejected without
- * being decoded.
+ * A gRPC message that exceeds the request size limit by more than this many bytes is rejected
+ * without being decoded.
  */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
 /* A stream's requests are not processed while its unsent responses exceed this size. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
 
-/* A stream yields to other calls after this many consecutive requests. */
+/* After this many consecutive requests, a stream is paused so that other calls can run. */
 #define BATCH_REQUESTS_MAX 64
-/* Maximum number of yielded streams that are resumed per event loop iteration. */
+/*
+ * Maximum number of paused streams (see BATCH_REQUESTS_MAX) that are resumed per event loop
+ * iteration.
+ */
 #define ITERATION_BATCHES_MAX 16
 
 /* ---- one request ----------------------------------------------------------------------------- */
@@ -70,8 +73,8 @@ static void serve(struct rpc *rpc)
 }
 
 /*
- * Returns true if the request exceeds the size limit. The limit applies to the protobuf size,
- * because JSON is larger than the resulting log entry.
+ * Returns true if the request exceeds the size limit. The limit applies to the request's size in
+ * protobuf, because a JSON request is larger than the log entry that it produces.
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
@@ -160,15 +163,19 @@ static bool process_next_request(struct rpc *rpc)
         return process_grpc_message(rpc);
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
-        return false; /* An empty JSON body counts as one empty request, but only once. */
+        /*
+         * No JSON requests remain. An empty body counts as one empty request, but only if no
+         * request has been processed yet.
+         */
+        return false;
     }
     handle_message(rpc, &rpc->requests);
     return true;
 }
 
 /*
- * Handles a call that has no request ready. Ends the call if no more requests can arrive, unless
- * rpc->stays_open is set.
+ * Called when an RPC has no request ready to process. If no more requests can arrive and
+ * rpc->stays_open is false, ends the RPC.
  */
 static void wait_or_finish(struct rpc *rpc)
 {
@@ -292,7 +299,7 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
     }
     memcpy(inbox + waiting_bytes, data, len_bytes);
     if (rpc->is_busy && rpc->request_buffer == NULL) {
-        /* The request in progress may point into the old buffer. */
+        /* Keep the old inbox buffer, because the request in progress may point into it. */
         rpc->request_buffer = rpc->inbox;
     } else {
         free(rpc->inbox);
@@ -335,7 +342,10 @@ static void on_gone(void *memory)
 static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
-    /* The rpc->on_sent callback can end the call only if a request is in progress. */
+    /*
+     * Read is_busy now, because the rpc->on_sent callback may end the RPC and free it. That can
+     * happen only while a request is in progress.
+     */
     const bool was_busy = rpc->is_busy;
 
     if (rpc->on_sent != NULL && rpc->pending_call == NULL &&
@@ -375,7 +385,10 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
         if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
-            /* Reject the stream now, because its first request may never arrive. */
+            /*
+             * There is no leader. Reject the stream now rather than on its first request, which may
+             * never arrive.
+             */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else if (!streams_end_for_outage(rpc)) {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);

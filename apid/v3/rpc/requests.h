@@ -37,7 +37,10 @@ void rpc_respond(struct rpc *rpc, const void *response);
  */
 void rpc_done(struct rpc *rpc);
 
-/* Processes the call's buffered requests, unless one is still in progress. */
+/*
+ * Processes the RPC's buffered requests. Does nothing while an earlier request is still in
+ * progress.
+ */
 void rpc_process_requests(struct rpc *rpc);
 
 #endif

@@ -312,11 +312,14 @@ const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
     struct ms_raft_status now;
 
     /*
-     * A restarting raftd can report an older term. Ignore it, because clients abandon a member
-     * whose term decreases.
+     * A restarting raftd can report an older term. Ignore such a status, because clients stop using
+     * a member whose term decreases.
      */
     if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
-        /* Skip the large member list, because this copy is made for every request and response. */
+        /*
+         * Do not copy the large member list, because the Raft status is copied for every request
+         * and response.
+         */
         memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
     }
     return &v3->raft;

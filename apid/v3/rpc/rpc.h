@@ -25,7 +25,10 @@ struct rpc;
 /* Handler that serves rpc->request. */
 typedef void rpc_handler(struct rpc *rpc);
 
-/* Continuation that is called with the result of a store operation. `result` is borrowed. */
+/*
+ * Callback that receives the result of a store operation and continues the RPC. `result` is
+ * borrowed.
+ */
 typedef void rpc_next(struct rpc *rpc, const struct store_result *result);
 
 struct rpc {
@@ -33,9 +36,13 @@ struct rpc {
     struct reply reply;  /* The call's HTTP exchange, method and encoding. */
     const void *request; /* The decoded request message, which points into the request body. */
     struct v3_arena arena;
-    struct ms_op op; /* Input of rpc_operate() and rpc_visit(), set by the service. */
-    struct ms_lease_read lease_read; /* Input of rpc_read_leases(), set by the service. */
-    /* A result code that is passed to the continuation instead of failing the call, or 0. */
+    struct ms_op op; /* The operation that rpc_operate() executes. The service sets this field. */
+    /* The lease query that rpc_read_leases() executes. The service sets this field. */
+    struct ms_lease_read lease_read;
+    /*
+     * An error result code that the service handles itself, or 0 for none. A store result with this
+     * code is passed to the rpc_next callback instead of failing the RPC.
+     */
     uint32_t tolerated_code;
     void *state; /* Private state of the service. */
     /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
@@ -47,10 +54,14 @@ struct rpc {
     void (*on_request_end)(struct rpc *rpc);
     void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
     bool stays_open; /* The stream stays open after the client's last request. */
-    /* The service has a store call in progress that pending_call does not track. */
+    /*
+     * True if the service is waiting for a store call that it started itself, which is not recorded
+     * in pending_call.
+     */
     bool awaits_store;
     struct v3_response_header header;
-    struct ms_instant started; /* Store calls time out timeout_ms after this time. */
+    /* Start of the request timeout. Store calls time out timeout_ms after this time. */
+    struct ms_instant started;
     uint64_t timeout_ms;
     /* The client's deadline if it exceeds the node's request timeout, or 0. Scans may run until
      * then. */
@@ -58,10 +69,13 @@ struct rpc {
     /* ---- private to rpc.c, requests.c and streams.c ---- */
     rpc_handler *handler;    /* NULL if the method is known but not implemented. */
     struct v3_span requests; /* Encoded requests that have not been processed yet. */
-    uint8_t *inbox;          /* Owned buffer that holds `requests` for a long-lived call. */
     /*
-     * Owned buffer that holds the current request if `inbox` does not. The buffer is either a
-     * previous inbox or a decompressed message.
+     * Owned buffer that holds the unprocessed requests (the `requests` field) of a long-lived call.
+     */
+    uint8_t *inbox;
+    /*
+     * Owned buffer that holds the current request, if that request is not in the `inbox` buffer.
+     * This is either a former `inbox` buffer or a decompressed message.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
@@ -74,7 +88,11 @@ struct rpc {
     bool has_sent;                        /* Part of the response has been sent. */
     bool is_busy;                         /* A request is in progress. */
     bool has_client_deadline; /* The client's timeout is shorter than the node's request timeout. */
-    bool requires_leader;     /* Cached "hasleader" metadata of a long-lived call. */
+    /*
+     * True if a long-lived call was started with the metadata `hasleader: true`; see
+     * rpc_requires_leader().
+     */
+    bool requires_leader;
     struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
     struct store_call *pending_call; /* The store call in progress, or NULL. */
@@ -95,15 +113,18 @@ void *rpc_alloc_state(struct rpc *rpc, size_t size_bytes);
 
 /* ---- store operations (each calls `next` on success, or ends the call with an error) ---- */
 
-/* Proposes a simple command, which is any kind other than MS_COMMAND_OP. */
+/* Proposes a command of any kind other than MS_COMMAND_OP. */
 void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *next);
 
-/* Validates rpc->op. Executes it as a read if it is read-only, and proposes it otherwise. */
+/*
+ * Validates and executes the operation in rpc->op. A read-only operation runs as a read, and any
+ * other operation is proposed to Raft.
+ */
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /*
- * Calls `next` once this member has applied everything that was committed before now. Performs a
- * linearizable read, and overwrites rpc->op.
+ * Runs the `next` callback once this member has applied every entry that is committed at the time
+ * of this call. The function waits by performing a linearizable read, which overwrites rpc->op.
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
@@ -137,9 +158,9 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
 void rpc_send(struct rpc *rpc, const void *response);
 
 /*
- * Returns true if the client sent the metadata `hasleader: true`. Such a client prefers an error to
- * waiting for a leader or streaming from a partitioned member. requests.c and streams.c enforce
- * this for all calls.
+ * Returns true if the client sent the metadata `hasleader: true`. When the member has no leader,
+ * for example during a partition, such a client wants an error instead of waiting or continuing to
+ * stream. requests.c and streams.c enforce this for all calls.
  */
 bool rpc_requires_leader(const struct rpc *rpc);
 
@@ -160,8 +181,8 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 /* ---- for requests.c only ---- */
 
 /*
- * Stack record of a running rpc_process_requests(). The record lets that function avoid recursion
- * and detect that the call has ended.
+ * Marks that rpc_process_requests() is running for an RPC. The struct is on that function's stack,
+ * and lets the function avoid recursion and detect that the RPC has ended.
  */
 struct rpc_frame {
     struct rpc *rpc; /* Set to NULL when the call ends. */
@@ -169,8 +190,8 @@ struct rpc_frame {
 };
 
 /*
- * Returns the record of the rpc_process_requests() that is processing this call, or NULL if there
- * is none.
+ * Returns the struct rpc_frame of the rpc_process_requests() invocation that is processing this
+ * RPC, or NULL if there is none.
  */
 struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 
@@ -184,14 +205,14 @@ bool rpc_has_require_leader_header(struct http_exchange *exchange);
 void rpc_release_request(struct rpc *rpc);
 
 /*
- * Cancels the call's pending work and frees all its memory, except memory that belongs to the
+ * Cancels the RPC's pending work and frees all its memory, except memory that belongs to the HTTP
  * exchange.
  */
 void rpc_release(struct rpc *rpc);
 
 /*
- * Records metrics, releases the call and ends it with `response`. If messages have already been
- * sent, only the trailers of `response` are used.
+ * Ends the RPC with `response`, records its metrics and releases its resources. If response
+ * messages have already been sent, only the trailers of `response` are used.
  */
 void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response);
 

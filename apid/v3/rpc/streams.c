@@ -46,8 +46,8 @@ static void notify_health_change(struct rpc *rpc)
 }
 
 /*
- * Ends a call during a drain. A call that is waiting for the store is ended by a later poll, after
- * its result has arrived.
+ * Ends an RPC because apid is shutting down. If the RPC is waiting for a result from the store, a
+ * later streams_poll() ends the RPC after the result has arrived.
  */
 static void end_for_drain(struct rpc *rpc)
 {
@@ -86,7 +86,7 @@ void streams_add(struct rpc *rpc, uint64_t timeout_ms)
     }
 }
 
-/* Calls `visit` for every long-lived call. The callback may end that call and others. */
+/* Calls `visit` for every long-lived RPC. `visit` may end the visited RPC or any other RPC. */
 static void for_each_stream(struct v3 *v3, void (*visit)(struct rpc *rpc))
 {
     struct ms_queue unvisited;

@@ -85,8 +85,8 @@ static bool read_members(struct rpc *rpc, struct v3_member **out, size_t *count)
 }
 
 /*
- * Responds with a header and the member list. All Cluster responses except MemberAdd have this
- * layout. `result` is not used.
+ * Responds with a header and the member list. Every response of the Cluster service except
+ * MemberAdd has this layout. `result` is not used.
  */
 static void respond_with_members(struct rpc *rpc, const struct store_result *result)
 {
@@ -101,8 +101,8 @@ static void respond_with_members(struct rpc *rpc, const struct store_result *res
 }
 
 /*
- * Handles MemberList. A node that is still starting has an empty member list, so it first waits for
- * a linearizable read.
+ * Handles MemberList. A node that is still starting has an empty member list, so such a node
+ * completes a linearizable read before responding.
  */
 void v3_cluster_list(struct rpc *rpc)
 {
@@ -181,7 +181,8 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Stores the only peer URL in *out. Returns false unless there is exactly one URL of valid length.
+ * Copies the peer URL from `urls` to *out. Returns false unless `urls` holds exactly one URL and
+ * its length is valid.
  */
 static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_span *out)
 {
@@ -220,8 +221,8 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
     }
     if (request->is_learner && has_learner) {
         /*
-         * This limit on learners matches etcd's default. metastore's other APIs can add more
-         * learners.
+         * The limit on the number of learners matches etcd's default. It applies only to the etcd
+         * v3 API; metastore's other APIs can add more learners.
          */
         rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
         return;

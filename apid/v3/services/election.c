@@ -9,8 +9,8 @@
 /* ---- Proclaim and Resign ---- */
 
 /*
- * Applies `op` to the election leader's key, provided that the key's create revision has not
- * changed since the election.
+ * Executes `op` on the key of the election's leader, but only if that key still has the create
+ * revision that it had when it won the election.
  */
 static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader,
                               const struct ms_op *op, rpc_next *next)
@@ -100,9 +100,10 @@ void v3_election_leader(struct rpc *rpc)
 
 struct observer {
     struct wait_queue queue;
-    /* Create revision of the leader's key, or 0 if there is no candidate. */
+    /* Create revision of the election leader's key, or 0 if the election has no candidate. */
     uint64_t leader_revision;
-    uint64_t sent_revision; /* Mod revision of the leader key that was last sent to the client. */
+    /* Mod revision of the election leader's key, as last sent to the client. */
+    uint64_t sent_revision;
 };
 
 static void send_leader(struct rpc *rpc, const struct ms_kv *leader, uint64_t revision)

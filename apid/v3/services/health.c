@@ -42,7 +42,7 @@ static void send_status_change(struct rpc *rpc)
 /* As the protocol requires, a watch on an unknown service stays open instead of failing. */
 void v3_health_watch(struct rpc *rpc)
 {
-    /* The last status sent, initially 0 (UNKNOWN). */
+    /* The RPC's state holds the last serving status that was sent, initially 0 (UNKNOWN). */
     if (rpc_alloc_state(rpc, sizeof(int32_t)) == NULL) {
         return;
     }

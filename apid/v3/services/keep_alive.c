@@ -21,7 +21,10 @@ struct keepalive_stream {
     struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
     /* Set during store_propose(), which may invoke the callback before it returns. */
     bool is_proposing;
-    /* The current request has not completed yet, so the next request must wait. */
+    /*
+     * True if the stream's current request has not been completed yet, so its next request must
+     * wait.
+     */
     bool is_request_pending;
 };
 
@@ -59,8 +62,8 @@ static struct renewal *destroy(struct renewal *renewal)
 }
 
 /*
- * Sends the responses of completed renewals in order. Then continues with the next request if
- * RENEWALS_MAX allows.
+ * Sends the responses to completed renewals, in request order. Then starts the stream's next
+ * request, unless the limit on renewals in progress (RENEWALS_MAX) prevents it.
  */
 static void send_completed(struct keepalive_stream *keepalive_stream)
 {
@@ -140,8 +143,8 @@ void v3_lease_keep_alive(struct rpc *rpc)
 
     if (rpc->v3->is_draining && oldest(keepalive_stream) != NULL) {
         /*
-         * End the stream during a drain. A busy stream would otherwise never become idle, and would
-         * block the drain.
+         * End the stream during a graceful shutdown. A busy stream would otherwise never become
+         * idle, and would block the shutdown.
          */
         rpc_reject(rpc, V3_ERROR_STOPPED);
         return;

@@ -54,8 +54,8 @@ static void on_plain_put(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Returns true if the put only sets a value. Such a put uses MS_COMMAND_PUT, which has a smaller
- * log entry and a smaller result.
+ * Returns true if the put only sets a value and uses no other options. Such a put is proposed as
+ * MS_COMMAND_PUT, whose log entry and result are smaller than those of a general operation.
  */
 static bool is_plain(const struct ms_op *put)
 {

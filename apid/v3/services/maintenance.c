@@ -34,8 +34,8 @@ static bool add_alarm(struct rpc *rpc, struct v3_list *alarms, const struct ms_a
 }
 
 /*
- * Responds with the alarms that clients have activated. A GET also includes this member's own
- * NOSPACE alarm if it is out of space.
+ * Responds with the alarms that clients have activated. If this member is out of space, the
+ * response to the GET action also includes a NOSPACE alarm for this member.
  */
 static void on_alarms(struct rpc *rpc, const struct store_result *result)
 {
@@ -77,7 +77,7 @@ void v3_maintenance_alarm(struct rpc *rpc)
 
     if ((unsigned)request->action > MS_ALARM_ACTION_MAX ||
         (unsigned)request->alarm > MS_ALARM_KIND_MAX) {
-        /* An unknown action or alarm type matches no alarm. */
+        /* Respond with an empty list of alarms if the action or the alarm type is unknown. */
         rpc_respond(rpc, &(const struct v3_alarm_response){0});
     } else {
         rpc_propose(rpc, &command, on_alarms);
@@ -164,8 +164,8 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 }
 
 /*
- * Status does not need a leader. However, a node that is still starting has no member ID yet, so it
- * first waits for a linearizable read.
+ * Handles the Status method, which normally needs no leader. However, a node that is still starting
+ * has no member ID yet, so such a node completes a linearizable read before responding.
  */
 void v3_maintenance_status(struct rpc *rpc)
 {
@@ -185,7 +185,7 @@ void v3_maintenance_status(struct rpc *rpc)
 struct hashing {
     uint64_t sum; /* Running hash. Each item is hashed with the previous value as the seed. */
     size_t next_bytes;
-    uint8_t next[MS_RANGE_END_BYTES_MAX]; /* Start of the next page. */
+    uint8_t next[MS_RANGE_END_BYTES_MAX]; /* First key of the next page of keys to hash. */
 };
 
 static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
@@ -220,7 +220,10 @@ static void read_hash_page(struct rpc *rpc)
     struct hashing *hashing = rpc->state;
 
     if (!rpc->has_client_deadline) {
-        /* The node's request timeout applies to each page, not to the entire hash. */
+        /*
+         * Restart the request timeout, which applies to each page of keys rather than to the entire
+         * hash computation.
+         */
         rpc->started = ms_clock_now();
     }
     rpc->op.get.page_bytes = HASH_PAGE_BYTES;
@@ -291,7 +294,10 @@ void v3_maintenance_hash(struct rpc *rpc)
 
 /* ---- defragmentation, leadership transfer and downgrade ---- */
 
-/* Succeeds without doing anything, because neither storage engine needs manual defragmentation. */
+/*
+ * Handles Defragment. The request succeeds without doing anything, because neither storage engine
+ * needs manual defragmentation.
+ */
 void v3_maintenance_defragment(struct rpc *rpc)
 {
     const struct v3_defragment_response response = {0};

@@ -4,8 +4,8 @@
  * The API uses signed integers and the store uses unsigned ones. Negative values have the same
  * effect as in etcd, which usually ignores them. ms_op_check() validates the resulting operations.
  *
- * A response borrows from the result and the arena. Its header contains only the revision, as in
- * the responses inside a transaction.
+ * A response points into the store result and the arena. The response header contains only the
+ * revision, like the header of a response nested in a transaction.
  */
 #ifndef METASTORE_APID_V3_SERVICES_OPERATION_H
 #define METASTORE_APID_V3_SERVICES_OPERATION_H

@@ -53,8 +53,8 @@ static bool add_file(const struct v3_file *file, struct v3_arena *arena,
 }
 
 /*
- * Sets the response to `file` and its dependencies, or to an error if `file` is NULL. Clients
- * accept the files in any order, but without duplicates.
+ * Fills in the reflection response with the descriptors of `file` and its dependencies, or with an
+ * error if `file` is NULL. Clients accept the files in any order, but do not accept duplicates.
  */
 static bool set_files(const struct v3_file *file, struct v3_arena *arena,
                       struct reflected *reflected)
@@ -87,7 +87,10 @@ static bool set_services(struct v3_arena *arena, struct reflected *reflected)
     return ok;
 }
 
-/* Sets the response to an empty list of extensions, because no message has any. */
+/*
+ * Sets the reflection response to an empty list of extensions, because no message in this API has
+ * protobuf extensions.
+ */
 static void set_extensions(struct v3_span type, struct reflected *reflected)
 {
     if (v3_file_by_symbol(type) == NULL) {

@@ -1,12 +1,13 @@
 /*
- * The wait queue of a lock or an election, and the state of a call that monitors it.
+ * The wait queue of a lock or an election, and the state of an RPC that monitors the queue.
  *
- * etcd's client library uses the same algorithm, so its clients can share a lock with the services
- * here. Each candidate creates the key NAME/LEASE, attached to its lease. The key with the lowest
- * create revision holds the lock. These keys are the only shared state.
+ * etcd's client library uses the same algorithm, so programs that use that library can share a lock
+ * with clients of the Lock and Election services. Each candidate creates the key NAME/LEASE,
+ * attached to its lease. The key with the lowest create revision holds the lock. These keys are the
+ * only shared state.
  *
- * A call reads the queue and then watches it from the revision of that read. It reads the queue
- * again after a relevant event, or when the watch's revision has been compacted.
+ * An RPC reads the queue and then watches it from the revision of that read. The RPC reads the
+ * queue again after a relevant event, or when the watch's revision has been compacted.
  */
 #ifndef METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H
 #define METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H
@@ -17,11 +18,14 @@
 struct wait_queue {
     struct rpc *rpc;
     struct ms_key_range keys;
-    /* Reads the queue from the store, and then starts a watch or responds. */
+    /*
+     * Callback that reads the wait queue's keys from the store, and then either starts a watch or
+     * responds to the client.
+     */
     void (*read)(struct rpc *rpc);
     /*
-     * Handles a watch event, and returns false if the queue must be read again. The callback must
-     * not end the call. If the callback is NULL, every event causes a new read.
+     * Handles a watch event, and returns false if the wait queue must be read again. This callback
+     * must not end the RPC. If it is NULL, every event causes a new read.
      */
     bool (*on_event)(struct rpc *rpc, const struct ms_event *event);
     /* ---- private to wait_queue.c ---- */
@@ -39,8 +43,8 @@ bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_ra
 struct ms_op wait_queue_first_op(const struct ms_key_range *keys);
 
 /*
- * Initializes a queue whose public fields the caller has set. The call's on_call_end callback must
- * call wait_queue_fini().
+ * Initializes a wait queue. The caller must have set the queue's public fields. The RPC's
+ * on_call_end callback must call wait_queue_fini().
  */
 void wait_queue_init(struct wait_queue *queue);
 
@@ -54,8 +58,8 @@ void wait_queue_fini(struct wait_queue *queue);
 void wait_queue_refresh(struct wait_queue *queue);
 
 /*
- * Adds a watch after the queue has been read. On failure, ends the call with an error and returns
- * false.
+ * Starts a watch for a wait queue that has just been read. On failure, ends the RPC with an error
+ * and returns false.
  */
 bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request);
 

@@ -167,8 +167,8 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
     static const uint8_t zero[] = {0};
     struct rpc *rpc = watcher->rpc;
     /*
-     * Read the revision only once. The client expects every event after the revision in the
-     * response header.
+     * Read the current revision only once, so that the watch and the response header use the same
+     * value. The client expects every event after the revision in that header.
      */
     const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd, an empty key means the key that consists of one zero byte. */

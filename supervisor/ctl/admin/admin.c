@@ -58,8 +58,8 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
 }
 
 /*
- * Prints the response up to the terminating empty line. If the node returned an error, stores it in
- * err and returns MS_EPERM.
+ * Prints the node's response up to the terminating empty line. If the response is an error, stores
+ * the error in err and returns MS_EPERM.
  */
 static int print_response(FILE *in, struct ms_err *err)
 {
@@ -103,7 +103,10 @@ static pid_t node_pid(int fd)
     return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) == 0 ? peer.pid : 0;
 }
 
-/* Sends a command line and prints the response. Sets *node to the supervisor's pid, or 0. */
+/*
+ * Sends a command line to the node and prints the response. Sets *node to the supervisor's pid, or
+ * to 0 if that pid is unknown.
+ */
 static int send_command(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
 {
     struct ms_err why;
@@ -126,7 +129,10 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
     if (rc == MS_OK) {
         rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
-        /* The node closed the connection first, and may have sent the reason. */
+        /*
+         * The node closed the connection before the command was sent, and may have sent an error
+         * message that explains why.
+         */
         if (print_response(in, &why) == MS_EPERM) {
             *err = why;
             rc = MS_EPERM;
@@ -150,8 +156,8 @@ int ctl_admin(const struct arguments *arguments)
         return ctl_failure(&err);
     }
     /*
-     * Wait for the node to exit, because the user's next command may need its data directory or
-     * ports. The node's shutdown deadlines bound the wait.
+     * Wait for the node to exit, because the user's next command may need the node's data directory
+     * or ports. The wait is limited by the node's own shutdown deadlines.
      */
     if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
         (void)process_exits_within(node, -1);

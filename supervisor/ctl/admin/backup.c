@@ -79,7 +79,10 @@ static int receive(int fd, struct response *response, struct ms_err *err)
     return MS_OK;
 }
 
-/* Sends a command line and waits, without a time limit, for the complete response or a signal. */
+/*
+ * Sends a command line to the node. Then waits, without a time limit, until the complete response
+ * or a signal arrives.
+ */
 static int send_command(const char *socket_path, int signal_fd, const char *line,
                         struct response *response, struct ms_err *err)
 {

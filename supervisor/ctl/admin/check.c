@@ -2,7 +2,8 @@
  * The command `metastorectl check`.
  *
  * Finds the node directories, locks them so that no node can start during the check, and prints the
- * findings of the offline helper (see offline.h). Nothing is modified.
+ * findings of the offline helper, the child process that reads the storage files (see offline.h).
+ * Nothing is modified.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -79,7 +80,7 @@ static void show(struct check *check, uint32_t state, const char *part, const ch
                   ctl_json_name(text)));
 }
 
-/* Starts the output for one path: a table heading, or a new JSON object. */
+/* Starts the output for one checked path: prints a table heading, or begins a new JSON object. */
 static void begin_rows(struct check *check, const char *path)
 {
     if (check->json) {
@@ -201,7 +202,8 @@ static bool has_entry(const char *dir, const char *name)
 }
 
 /*
- * Returns true if path looks like a node's directory (DIR/N), even if its identity file is missing.
+ * Returns true if `path` looks like a node's directory, which is named DIR/N for member id N. The
+ * identity file does not need to exist.
  */
 static bool is_node_dir(const char *path)
 {

@@ -45,7 +45,10 @@ void offline_stop(struct offline *offline)
     (void)close(offline->pidfd);
 }
 
-/* Waits for the next event from the helper. Returns MS_EAGAIN if interrupted by a signal. */
+/*
+ * Waits for the next message from the offline helper process. Returns MS_EAGAIN if interrupted by a
+ * signal.
+ */
 static int next_event(const struct offline *offline, const struct offline_events *events,
                       struct ms_offline_response *out, struct ms_err *err)
 {

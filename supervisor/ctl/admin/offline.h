@@ -13,7 +13,7 @@
 struct offline {
     pid_t pid;
     int pidfd;
-    int fd; /* Socket to the helper. */
+    int fd; /* Socket connected to the offline helper process. */
 };
 
 /* Starts the helper process. Returns MS_EIO on failure. */
@@ -26,13 +26,17 @@ struct offline_events {
     void (*progress)(void *ctx, const struct ms_offline_response *event);
     void (*finding)(void *ctx, const struct ms_offline_response *event);
     void *ctx;
-    int signal_fd; /* Borrowed. The request is abandoned when this descriptor becomes readable. */
+    /*
+     * Borrowed descriptor. The request to the offline helper is abandoned when this descriptor
+     * becomes readable.
+     */
+    int signal_fd;
 };
 
 /*
- * Sends a request to the helper and waits for it to complete, passing progress and findings to the
- * callbacks. file_fd is a borrowed descriptor to send with the request, or -1. *done receives the
- * final event.
+ * Sends a request to the offline helper process and waits for the request to complete, passing
+ * progress and findings to the callbacks. file_fd is a borrowed descriptor to send with the
+ * request, or -1. *done receives the helper's final message.
  *
  * Returns the helper's error, MS_EAGAIN if interrupted by a signal, or MS_EPEER if the helper died.
  */

@@ -10,8 +10,8 @@
 #include "common/err.h"
 
 /*
- * Prints the error and returns the exit status, which is the same for all failures of these
- * commands.
+ * Prints the error and returns the exit status. All failures of the admin and offline commands have
+ * the same exit status.
  */
 int ctl_failure(const struct ms_err *err);
 

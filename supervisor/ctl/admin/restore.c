@@ -42,15 +42,20 @@ static const enum option_id node_options[] = {OPTION_DATA_DIR, OPTION_ID, OPTION
 struct restore {
     const struct arguments *arguments;
     const char *token;
-    struct ms_config config; /* Configuration of the new node, with its final directory name. */
+    /*
+     * Configuration of the new node. It contains the final name of the data directory, not the
+     * temporary name.
+     */
+    struct ms_config config;
     struct source source;
     int signal_fd;
     struct offline offline;
     struct progress progress;
     struct ms_offline_request request;
     struct ms_offline_response event;
-    char work_dir[MS_CONFIG_PATH_BYTES]; /* Temporary directory in which the node is built. */
-    char parent[MS_CONFIG_PATH_BYTES];   /* Absolute path of --data-dir. */
+    /* Temporary directory in which the new node's data directory is built. */
+    char work_dir[MS_CONFIG_PATH_BYTES];
+    char parent[MS_CONFIG_PATH_BYTES]; /* Absolute path of --data-dir. */
     /* Length of the leading part of the `parent` path that existed before the restore. */
     size_t present_bytes;
     struct stat owner; /* The new data directory gets this user and group. */
@@ -63,8 +68,8 @@ static int load_config(struct restore *restore, struct ms_err *err)
 {
     const struct arguments *arguments = restore->arguments;
     /*
-     * The parser requires a key file for a cluster, but a restore never reads it, so pass a dummy
-     * path.
+     * The configuration parser requires a cluster key file for a cluster. A restore never reads
+     * that file, so pass a dummy path.
      */
     const char *argv[2 * NODE_OPTION_COUNT + 4] = {"metastorectl", "--cluster-key-file", "/"};
     char *const none[] = {NULL};
@@ -141,8 +146,8 @@ static int check_empty(const char *node_dir, struct ms_err *err)
 }
 
 /*
- * Determines the owner of the restored files: the owner of DIR/N if it exists, or else of its
- * nearest existing ancestor.
+ * Determines the owner of the restored files. That is the owner of the node's directory (DIR/N) if
+ * it exists, and otherwise the owner of its nearest existing ancestor.
  */
 static int find_owner(struct restore *restore, struct ms_err *err)
 {
@@ -156,7 +161,10 @@ static int find_owner(struct restore *restore, struct ms_err *err)
     return MS_OK;
 }
 
-/* Derives the parent (DIR) and the temporary directory (DIR/.N.restore) from DIR/N. */
+/*
+ * Derives the parent directory (DIR) and the temporary directory (DIR/.N.restore) from the node's
+ * directory (DIR/N, where N is the member id).
+ */
 static int name_directories(struct restore *restore, struct ms_err *err)
 {
     const char *node_dir = restore->config.node_dir;
@@ -195,7 +203,10 @@ static void on_progress(void *ctx, const struct ms_offline_response *event)
     progress_show(&restore->progress, event->text, event->done_bytes, event->total_bytes);
 }
 
-/* Reports corrupt files in a surviving member's directory. The restore continues without them. */
+/*
+ * Reports corrupt files in the data directory that is being restored from. The restore continues
+ * without those files.
+ */
 static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
     struct restore *restore = ctx;
@@ -240,7 +251,10 @@ static void warn_if_clock_behind(const struct source *source)
     }
 }
 
-/* Selects the source and verifies all its contents before anything is created. */
+/*
+ * Selects the source to restore from (a backup file or a data directory), and verifies all its
+ * contents before anything is created.
+ */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
@@ -352,7 +366,10 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
         rc = rename_into_place(restore, err);
     }
     if (rc != MS_OK) {
-        /* Stop the offline helper first, because it may still be writing. */
+        /*
+         * Stop the offline helper process before cleaning up, because the helper may still be
+         * writing files.
+         */
         offline_stop(&restore->offline);
         restore->offline.pid = 0;
         (void)remove_tree(restore->work_dir);

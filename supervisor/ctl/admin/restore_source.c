@@ -27,7 +27,10 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
     return MS_OK;
 }
 
-/* Converts a data directory to a backup in a temporary file. The directory is locked meanwhile. */
+/*
+ * Converts a data directory to a backup in a temporary file. The directory is locked during the
+ * conversion.
+ */
 static int extract(const struct restore_source_env *env, struct ms_offline_request *request,
                    struct source *source, struct ms_err *err)
 {
@@ -55,7 +58,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     return rc;
 }
 
-/* Opens one source and verifies all of its contents. */
+/* Opens one restore source (a backup file or a data directory) and verifies all of its contents. */
 static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
                        struct ms_err *err)
 {
@@ -140,7 +143,8 @@ int restore_source_open_best(const struct restore_source_env *env, char *const n
         rc = open_source(env, names[i], &next, err);
         if (rc == MS_OK) {
             rc = compare(&next, &best, err);
-        } else if (rc == MS_ECORRUPT) { /* Another source may still be valid. */
+            /* Skip the corrupt source, because another source may still be valid. */
+        } else if (rc == MS_ECORRUPT) {
             (void)fprintf(stderr, "skipping %s: %s\n", names[i], err->text);
             rc = MS_OK;
         }

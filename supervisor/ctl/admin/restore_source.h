@@ -5,7 +5,7 @@
  * converted to a backup in an unnamed temporary file.
  *
  * Sources are compared by the term and index of their last log entry, as in an election (Raft
- * paper, section 5.4.1). The winner is the most likely to contain all committed entries.
+ * paper, section 5.4.1). The selected source is the most likely to contain all committed entries.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_SOURCE_H
@@ -17,14 +17,17 @@
 
 struct source {
     const char *name; /* Borrowed. */
-    int fd;           /* Owned descriptor of a verified backup. */
+    int fd;           /* Descriptor of a verified backup, owned by this struct. */
     bool is_dir;
     struct ms_offline_response info;
 };
 
 /* What restore_source_open_best() needs in order to process sources. */
 struct restore_source_env {
-    /* Runs a request in the offline helper, passing fd with it. *done receives the final event. */
+    /*
+     * Runs a request in the offline helper process, and passes fd along with the request. *done
+     * receives the helper's final message.
+     */
     int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
                struct ms_offline_response *done, struct ms_err *err);
     void *ctx;

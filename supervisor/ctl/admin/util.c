@@ -41,7 +41,7 @@ json_t *ctl_json_name(const char *name)
 
 int ctl_json_print(const json_t *value)
 {
-    /* json_dumpf() also fails for a NULL value. */
+    /* json_dumpf() also fails if `value` is NULL, so no separate check is needed. */
     return json_dumpf(value, stdout, JSON_COMPACT) == 0 ? printf("\n") : -1;
 }
 

@@ -19,8 +19,8 @@ static int add_positional(struct arguments *arguments, char *arg, struct ms_err 
 
 /*
  * Returns the option named by arg, or OPTION_END if it is unknown. Sets *value to an attached value
- * (as in --name=value or -xvalue), or to NULL. Unlike getopt_long(), this accepts no abbreviations,
- * because a new option could make an abbreviation in a script ambiguous.
+ * (as in --name=value or -xvalue), or to NULL. Unlike getopt_long(), this function accepts no
+ * abbreviations, because a new option could make an abbreviation in a script ambiguous.
  */
 static enum option_id find_option(const char *arg, const char **value)
 {

@@ -3,7 +3,7 @@
  *
  * Options may appear anywhere before "--", so parsing has two steps. arguments_read() separates
  * options from positional arguments without knowing the command. arguments_bind() then validates
- * them against that command's syntax.
+ * the options and arguments against the command's syntax.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_ARGUMENTS_H
@@ -25,7 +25,10 @@ struct syntax {
     size_t operands_max;
     const char *usage;
     uint64_t options;
-    /* True if the arguments after "--" are a program to run. Otherwise they are operands. */
+    /*
+     * True if the arguments after "--" are a program to run. If false, those arguments are ordinary
+     * operands of the command.
+     */
     bool takes_program;
 };
 
@@ -37,13 +40,17 @@ struct arguments {
     size_t positional_count;
     char *const *program; /* NULL-terminated arguments after "--", or NULL if there are none. */
     uint64_t given;       /* Bit set of the options given on the command line. */
-    const char *text[OPTION_END]; /* Value of each option, or NULL if it has none. */
+    /* Value of each option as text, or NULL if the option has no value. */
+    const char *text[OPTION_END];
 
     /* The following fields are set by arguments_bind(). */
     const struct syntax *syntax;
     char *const *operands; /* Positional arguments after the command name, NULL-terminated. */
     size_t operand_count;
-    /* Numeric value of each option, or the index of the selected choice. 0 if unset. */
+    /*
+     * Numeric value of each option. For an option with a list of choices, this is the index of the
+     * selected choice. 0 if the option is not set.
+     */
     uint64_t number[OPTION_END];
 };
 

@@ -41,7 +41,10 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
     sigset_t none;
     int saved_errno;
 
-    /* Undo ctl_signals_open(). These calls cannot fail with valid arguments. */
+    /*
+     * Undo the signal settings made by ctl_signals_open(). These calls cannot fail with valid
+     * arguments.
+     */
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     (void)signal(SIGPIPE, SIG_DFL);
@@ -75,7 +78,8 @@ int child_start(struct child *child, const struct child_options *options, struct
         become_program(options, parent);
     }
     if (options->new_process_group) {
-        (void)setpgid(pid, pid); /* Fails only if the child has already set its own group. */
+        /* setpgid() fails only if the child has already set its own process group. */
+        (void)setpgid(pid, pid);
     }
     *child = (struct child){.pid = pid};
     return MS_OK;

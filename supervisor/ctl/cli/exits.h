@@ -6,7 +6,10 @@
 
 #include "common/err.h"
 
-/* X(exit status, the data command's error code that maps to it, description) */
+/*
+ * Each row is X(exit status, status code, description). A data command (one that uses the etcd API)
+ * exits with the given exit status when it returns that status code.
+ */
 #define EXIT_LIST(X)                                                                   \
     X(0, MS_OK, "success")                                                             \
     X(1, MS_EIO, "the request was rejected or failed; see the error message")          \

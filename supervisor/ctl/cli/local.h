@@ -1,6 +1,6 @@
 /*
- * Finds the default node, which is used when no endpoint or socket is given. A node that runs with
- * default settings in the working directory takes precedence over the node installed as a system
+ * Finds the default node, which is used when no endpoint or socket is given. A node that runs in
+ * the working directory with default settings takes precedence over the node installed as a system
  * service.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H

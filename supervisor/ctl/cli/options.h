@@ -1,5 +1,6 @@
 /*
- * The table of metastorectl's options. It drives parsing, help, the man page and completion.
+ * The table of metastorectl's options. Argument parsing, the help text, the man page and shell
+ * completion are all based on this table.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_OPTIONS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_OPTIONS_H
@@ -56,7 +57,7 @@ enum option_id {
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
 _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 
-/* Options accepted by all data commands. */
+/* Options accepted by all data commands (the commands that use the etcd API). */
 #define OPTIONS_DATA                                                                  \
     (OPTION(ENDPOINTS) | OPTION(CACERT) | OPTION(CERT) | OPTION(KEY) | OPTION(USER) | \
      OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
@@ -75,7 +76,10 @@ _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 
 struct option_row {
     const char *flag; /* Long name, including the leading dashes. */
-    /* Placeholder for the value. "" means no value, and "a|b" lists the choices. */
+    /*
+     * Placeholder for the option's value in the help text. "" means that the option takes no value,
+     * and "a|b" lists the allowed choices.
+     */
     const char *metavar;
     /*
      * Help text. If NULL, the option is omitted from the option lists and appears only in its
@@ -87,7 +91,7 @@ struct option_row {
     const char *default_value; /* Default value, or NULL. */
     uint64_t min;
     uint64_t max;      /* Largest allowed number, or 0 if the value is not numeric. */
-    uint64_t excludes; /* Set of options that cannot be combined with this one. */
+    uint64_t excludes; /* Set of options that cannot be combined with this option. */
 };
 
 /* Returns the table row for id, which must not be OPTION_END. */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* Minimum time between two updates of the line. */
+/* Minimum time between two updates of the progress line. */
 #define INTERVAL_MS 100
 
 #define MEGABYTE 1e6
@@ -16,7 +16,10 @@ void progress_begin(struct progress *progress)
     *progress = (struct progress){.on = isatty(STDERR_FILENO) == 1, .began = now, .shown = now};
 }
 
-/* Returns true if the caller should update the line now, and sets *seconds to the elapsed time. */
+/*
+ * Returns true if the caller should update the progress line now, and sets *seconds to the time
+ * since progress_begin().
+ */
 static bool begin_line(struct progress *progress, double *seconds)
 {
     struct ms_instant now = ms_clock_now();

@@ -27,8 +27,8 @@ struct buffer {
     size_t limit_bytes; /* Maximum number of unconsumed bytes. */
     char *data;
     size_t capacity_bytes;
-    size_t end; /* Offsets into data satisfy taken <= searched <= end. */
-    /* The bytes between `taken` and this offset are known to contain no newline. */
+    size_t end; /* The three offsets into `data` always satisfy taken <= searched <= end. */
+    /* The bytes between the offset `taken` and this offset are known to contain no newline. */
     size_t searched;
     size_t taken;
 };

@@ -14,8 +14,8 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * Timeout per endpoint in the first round of attempts, used if there are several endpoints. The
- * timeout doubles with each round.
+ * Timeout per endpoint in the first round of attempts, in which each endpoint is tried once. This
+ * timeout is used only if there are several endpoints, and it doubles with each round.
  */
 #define FIRST_ATTEMPT_MS 1000
 
@@ -140,7 +140,7 @@ static int begin(const struct client *client, struct http_client *http, const st
     char timeout[48] = "Grpc-Timeout:";
     const char *const headers[] = {
         "Content-Type: application/json",
-        "Expect:", /* A header without a value makes libcurl omit it. */
+        "Expect:", /* libcurl omits a header that is given without a value. */
         call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
         timeout,
         client->authorization,
@@ -160,8 +160,8 @@ static int begin(const struct client *client, struct http_client *http, const st
 }
 
 /*
- * Sends one request and parses its response. Returns MS_EUNAVAILABLE if the request may be retried,
- * and MS_ETIMEDOUT if its outcome is unknown and it must not be retried.
+ * Sends one request and parses its response. Returns MS_EUNAVAILABLE if the request may be retried.
+ * Returns MS_ETIMEDOUT if the outcome is unknown and the request must not be retried.
  */
 static int exchange(struct client *client, const struct call *call, struct ms_instant until,
                     json_t **response, struct ms_err *err)
@@ -241,7 +241,10 @@ static int verify_endpoint(struct client *client, struct ms_instant until, struc
     int rc = client->endpoint_verified ? MS_OK : call_node(client, &probe, until, &response, err);
 
     json_decref(response);
-    /* The user may lack permission for the probe key, but the node did respond. */
+    /*
+     * The user may lack permission to read the key used for the health check. That still counts as
+     * success, because the node responded.
+     */
     return rc == MS_EPERM ? MS_OK : rc;
 }
 
@@ -296,8 +299,9 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /*
-         * Do not start another round of attempts just before the deadline. That round would only
-         * time out, and its errors would replace the more useful errors of this round.
+         * Do not start another round of attempts over the endpoints just before the deadline. That
+         * round would only time out, and its errors would replace the more useful errors of the
+         * current round.
          */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {

@@ -6,7 +6,7 @@
  *
  * A write is retried only if it certainly was not applied. To make unknown outcomes rare, a write
  * is sent only to a node that has served a linearizable read. A hung or partitioned node is thus
- * skipped before it receives the write.
+ * skipped before the write is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
@@ -49,7 +49,9 @@ struct client {
     size_t current;
     /* True if the current endpoint has served a request that needs a leader. */
     bool endpoint_verified;
-    /* True once any node has been reached. Until then, a call tries each endpoint only once. */
+    /*
+     * True once any node has been reached. Until then, client_call() tries each endpoint only once.
+     */
     bool has_reached_node;
     char *authorization; /* The Authorization header, set after a login. */
     struct http_client *http;
@@ -66,8 +68,8 @@ void client_fini(struct client *client);
 
 /*
  * Sends a request to /v3/<path>, with failover. Takes ownership of `request`, and returns MS_ENOMEM
- * if it is NULL. On MS_OK, the caller owns *response. The `response` argument may be NULL, but
- * `err` must not be.
+ * if `request` is NULL. On MS_OK, the caller owns *response. The `response` argument may be NULL,
+ * but `err` must not be.
  *
  *   MS_EUNAVAILABLE  No node responded. A CLIENT_ONCE request was not applied.
  *   MS_ETIMEDOUT     Only for CLIENT_ONCE: the write may have been applied, or still may be.
@@ -83,7 +85,10 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
  */
 int client_find_node(struct client *client, struct ms_err *err);
 
-/* Starts a streaming call to the current endpoint, using the caller's HTTP client. */
+/*
+ * Starts a streaming request to the current endpoint. The request uses the HTTP client that the
+ * caller provides.
+ */
 int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
                         const char *body, struct ms_err *err);
 

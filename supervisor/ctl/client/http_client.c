@@ -16,12 +16,12 @@ struct http_client {
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
-    /* True if any request, including an earlier one, has received response data. */
+    /* True if the current request or any earlier request has received response data. */
     bool got_response;
     bool is_done;
-    CURLcode result; /* Valid once is_done is true. */
+    CURLcode result; /* libcurl's result for the request. Valid once is_done is true. */
     char result_text[CURL_ERROR_SIZE];
-    struct ms_err aborted; /* Set if a callback aborted the request. */
+    struct ms_err aborted; /* The error from a libcurl callback that aborted the request, if any. */
     struct buffer response;
 };
 
@@ -38,9 +38,9 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 }
 
 /*
- * libcurl calls this just before it sends the request. If a reused connection breaks before the
- * response arrives, libcurl resends the request on a new connection, although the server may have
- * applied it. This callback aborts that second attempt.
+ * libcurl calls this function just before sending a request. If a reused connection breaks before
+ * the response arrives, libcurl resends the request on a new connection, although the server may
+ * have applied the request. This callback aborts that second attempt.
  */
 static int on_connected(void *ctx, char *address, char *own_address, int port, int own_port)
 {
@@ -213,7 +213,10 @@ int http_client_receive(struct http_client *http, struct ms_instant until, int i
         if (is_late) {
             return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for a response");
         }
-        /* Poll once more after the deadline, in case this process was delayed. */
+        /*
+         * Poll once more after the deadline, because this process may have been delayed while the
+         * response arrived in time.
+         */
         is_late = now.ns >= until.ns;
         rc = advance(http, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);
         if (rc != MS_OK) {

@@ -23,7 +23,7 @@ struct http_client_tls {
     const char *key;
 };
 
-/* An HTTP request. http_client_begin() copies all its fields. */
+/* An HTTP request. http_client_begin() copies all fields of this struct. */
 struct http_client_request {
     const char *url;
     const char *const *headers; /* NULL-terminated. */

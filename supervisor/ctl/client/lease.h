@@ -1,9 +1,9 @@
 /*
  * Client-side view of a lease.
  *
- * The TTL is counted from just before the grant or renewal request was sent. The lease therefore
- * never expires later on the client than in the cluster. The functions return the same errors as
- * client_call().
+ * The TTL is counted from just before the grant or renewal request was sent. The client therefore
+ * never considers a lease valid after that lease has expired in the cluster. The functions return
+ * the same errors as client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
@@ -24,13 +24,16 @@ struct client_lease {
 };
 
 /*
- * Grants the lease, or renews it if it already exists. The requested TTL is lease->ttl_s, and the
- * cluster may increase it. If the id is 0, a random id is generated. Choosing the id on the client
- * makes the request safe to retry.
+ * Grants the lease, or renews the lease if it already exists. The requested TTL is lease->ttl_s,
+ * and the cluster may increase the TTL. If lease->id is 0, a random id is generated. Choosing the
+ * id on the client makes the request safe to retry.
  */
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err);
 
-/* Renews the lease. Only lease->id must be set. Returns MS_ENOENT if the lease no longer exists. */
+/*
+ * Renews the lease. lease->id is the only field that the caller needs to set. Returns MS_ENOENT if
+ * the lease no longer exists.
+ */
 int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err);
 
 /* Revokes the lease. Succeeds even if the lease no longer exists. */

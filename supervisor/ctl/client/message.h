@@ -2,9 +2,9 @@
  * Builds requests and parses responses of etcd's v3 JSON API. The functions do no I/O and treat
  * responses as untrusted.
  *
- * Builders return a new reference, or NULL if out of memory. They take ownership of their JSON
- * arguments, which may be NULL. A request can therefore be built in one expression and checked
- * once, when it is sent.
+ * The functions that build requests return a new JSON reference, or NULL if out of memory. These
+ * functions take ownership of their JSON arguments, which may be NULL. A request can therefore be
+ * built in one expression and checked once, when it is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
@@ -61,12 +61,12 @@ int message_parse(struct bytes text, json_t **out, struct ms_err *err);
 int message_quote(struct bytes server_text, int status, struct ms_err *err);
 
 /*
- * Returns a 64-bit integer member, with negative values in two's complement. Returns 0 if the
- * member is missing, because the API omits zero values.
+ * Returns the member `name` of a JSON object as a 64-bit integer, with negative values in two's
+ * complement. Returns 0 if the member is missing, because the API omits zero values.
  */
 uint64_t message_get(const json_t *object, const char *name);
 
-/* Returns true if the member exists and is true. */
+/* Returns true if the JSON object has a member `name` whose value is true. */
 bool message_is(const json_t *object, const char *name);
 
 /* Returns the store revision from the response header. */

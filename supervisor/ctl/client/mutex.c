@@ -21,8 +21,8 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
 }
 
 /*
- * Creates the contender's key. This is safe to retry: a repeated request finds that the key exists
- * or that the lease is gone.
+ * Creates the key that represents this client in the mutex's wait queue. The request is safe to
+ * retry: a repeated request finds that the key exists or that the lease is gone.
  */
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
@@ -59,8 +59,8 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
 }
 
 /*
- * Reads this contender's key and the key before it in the wait queue. Then watches that preceding
- * key or, if there is none, the contender's own key.
+ * Reads this client's key and the preceding key in the mutex's wait queue. Then watches the
+ * preceding key. If there is no preceding key, watches this client's own key.
  */
 static int find_position(struct client_mutex *mutex, struct ms_err *err)
 {
@@ -107,8 +107,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
         return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
     /*
-     * Only the holder must give up before its lease expires. A waiter may use the full call
-     * timeout.
+     * Only the holder of the mutex must stop retrying before its lease expires. A client that is
+     * still waiting for the mutex may use the full request timeout.
      */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);

@@ -1,6 +1,7 @@
 /*
  * Distributed mutex for `lock` and `elect`. It uses the same protocol as etcd's
- * clientv3/concurrency package, so metastorectl and etcd clients exclude each other.
+ * clientv3/concurrency package, so the same mutex works between metastorectl and other etcd
+ * clients.
  *
  * Each contender creates the key NAME/<lease id in hex>. The contender with the oldest key holds
  * the mutex. A waiter watches only the key just before its own, so a release wakes one waiter. The
@@ -16,29 +17,34 @@
 /* The caller sets client, prefix and lease.ttl_s, and zeroes all other fields. */
 struct client_mutex {
     struct client *client;
-    const char *prefix;        /* "NAME/". Borrowed. */
-    struct client_lease lease; /* The lease attached to this contender's key. */
+    /* Key prefix of the mutex, in the form "NAME/". The string is borrowed. */
+    const char *prefix;
+    struct client_lease lease; /* The lease attached to this client's key in the wait queue. */
 
     char *key;
     /*
-     * Create revision of this contender's key. Each new holder has a higher revision than the
-     * previous holder.
+     * Create revision of this client's key in the wait queue. Each new holder of the mutex has a
+     * higher revision than the previous holder.
      */
     uint64_t revision;
     bool is_holder;
-    bool position_known; /* If false, the wait queue must be read again. */
+    /*
+     * If false, this client's position in the wait queue is unknown, and the queue must be read
+     * again.
+     */
+    bool position_known;
     struct client_watcher watcher;
 };
 
 /*
- * Grants the lease and joins the wait queue by creating the key. The caller must call
- * client_mutex_release() afterwards, even on error. Returns the same errors as client_call().
+ * Grants the mutex's lease and joins the wait queue by creating this client's key. The caller must
+ * call client_mutex_release() afterwards, even on error. Returns the same errors as client_call().
  */
 int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct ms_err *err);
 
 /*
- * Renews the lease and tracks the position in the wait queue. Returns after each event, so call it
- * in a loop.
+ * Renews the mutex's lease and tracks this client's position in the wait queue. This function
+ * handles only one event per call, so call it in a loop.
  *
  *   MS_EPEER   The mutex is lost, or will be lost when the lease expires.
  *   MS_EAGAIN  The time `until` has passed.
@@ -52,7 +58,10 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
  */
 int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);
 
-/* Reads the key of the current holder into *page. The page is empty if there is no holder. */
+/*
+ * Reads the key of the mutex's current holder into *page, the result of a range request. *page has
+ * no records if there is no holder.
+ */
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
                              struct ms_err *err);
 

@@ -36,7 +36,10 @@ static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
     return MS_OK;
 }
 
-/* Decodes item, which is a watch event, a key-value pair, or a plain key. */
+/*
+ * Decodes the JSON value `item` into *record. The item is a watch event, a key-value pair, or a key
+ * alone.
+ */
 static int decode(const json_t *item, struct record *record)
 {
     const char *type = json_string_value(json_object_get(item, "type"));

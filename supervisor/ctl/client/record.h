@@ -1,6 +1,7 @@
 /*
  * A record is one version of a key. This module decodes records from API responses, and reads and
- * writes them in the user-facing format. The module does no I/O and treats all input as untrusted.
+ * writes records in the user-facing format. The module does no I/O and treats all input as
+ * untrusted.
  *
  * In -o json output and in exports, a record is one JSON object:
  *
@@ -20,8 +21,8 @@
 #include "supervisor/ctl/client/bytes.h"
 
 /*
- * A record owns its key and value. Each is followed by a NUL byte that is not counted in its
- * length.
+ * One version of a key. The struct owns its key and value. Both are followed by a NUL byte that is
+ * not counted in their lengths.
  */
 struct record {
     struct bytes key;
@@ -52,8 +53,9 @@ void records_fini(struct records *records);
 json_t *record_to_json(const struct record *record, bool with_value);
 
 /*
- * Parses one line of an export: the key, the value, and the lease with its "ttl" if present. On
- * MS_OK, the caller must free *out with record_fini(). Returns MS_EINVAL if the line is invalid.
+ * Parses one line written by `metastorectl export`. The line has a key, a value, and optionally a
+ * lease with its "ttl". On MS_OK, the caller must free *out with record_fini(). Returns MS_EINVAL
+ * if the line is invalid.
  */
 int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct ms_err *err);
 

@@ -46,7 +46,10 @@ static void plan_next_page(struct scan *scan)
 {
     const struct records *records = &scan->page.records;
     const struct bytes last = records->at[records->count - 1].key;
-    /* The last key plus a NUL byte is the next possible key. */
+    /*
+     * The next page starts at the last key of this page with a NUL byte appended, which is the next
+     * possible key.
+     */
     const struct bytes after_last = {last.data, last.len_bytes + 1};
     uint64_t page_bytes = 1;
 

@@ -27,8 +27,8 @@ struct scan {
     struct client *client;
     json_t *request;
     struct page page;
-    size_t position;    /* Index of the next record in page. */
-    uint64_t page_keys; /* Key limit for the next page. */
+    size_t position;    /* Index of the next record to return from the current page. */
+    uint64_t page_keys; /* Maximum number of keys to request for the next page. */
     uint64_t revision;  /* The revision and total fields are valid after the first scan_next(). */
     uint64_t total;
 };

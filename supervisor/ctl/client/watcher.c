@@ -11,8 +11,8 @@
 #define IDLE_MS_MAX 5000
 
 /*
- * Maximum number of consecutive attempts to open a watch that may fail immediately while the nodes
- * still serve reads.
+ * Limit on consecutive failed attempts to open a watch. The limit covers the case in which each
+ * attempt fails immediately although the nodes still serve reads.
  */
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
@@ -82,7 +82,10 @@ static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
     return rc == MS_OK && !is_at_current_node(watcher) ? open_watch(watcher, err) : rc;
 }
 
-/* Handles one watch message. Returns MS_EAGAIN if it contains nothing for the caller. */
+/*
+ * Handles one message from the watch stream. Returns MS_EAGAIN if the message contains nothing to
+ * deliver to the caller.
+ */
 static int handle_message(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
 {
     const struct records *changes = &watcher->changes;

@@ -3,7 +3,8 @@
  * order.
  *
  * A broken watch is reopened after the last revision that it delivered. An idle watch looks the
- * same as a watch on a hung node, so the watcher sends a periodic read to distinguish them.
+ * same as a watch on a hung node, so the watcher sends a periodic read to distinguish these two
+ * cases.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
@@ -19,7 +20,10 @@ struct client_watcher {
     struct records changes;
     uint64_t next_revision;    /* All changes before this revision have been delivered. */
     uint64_t compact_revision; /* After MS_ECOMPACTED, the oldest available revision. */
-    /* If set by the caller, an empty result is delivered once the watch has caught up. */
+    /*
+     * If the caller sets this flag, client_watcher_next() returns a result with no changes once the
+     * watch has caught up with the node.
+     */
     bool request_progress;
 
     struct client *client;
@@ -28,7 +32,8 @@ struct client_watcher {
     bool is_open;
     size_t endpoint; /* Index of the endpoint on which the watch is open. */
     struct ms_instant check_at;
-    unsigned failures; /* Number of failures since the server last confirmed a watch. */
+    /* Number of watch failures since the server last confirmed the creation of a watch. */
+    unsigned failures;
 };
 
 /*

@@ -3,7 +3,10 @@
 #include "common/kv/op.h"
 #include "supervisor/ctl/client/message.h"
 
-/* This is well below the default request size limits of etcd and metastore. */
+/*
+ * Maximum size of one batch of writes. This value is well below the default request size limits of
+ * etcd and metastore.
+ */
 #define BATCH_BYTES_MAX ((size_t)1 << 20)
 
 static bool fits(const struct batch *batch, const struct record *changes, size_t count)

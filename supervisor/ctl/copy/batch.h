@@ -8,19 +8,26 @@
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
-/* To initialize a batch, set client and zero all other fields. */
+/*
+ * A batch of writes for one transaction. To initialize the struct, set the `client` field and zero
+ * all other fields.
+ */
 struct batch {
     struct client *client;
     uint64_t written;   /* Number of changes that the store has acknowledged. */
     json_t *operations; /* Pending operations, or NULL if there are none. */
-    json_t *keys;       /* Set of the pending keys. A transaction may modify each key only once. */
+    /*
+     * Set of the keys that the pending operations modify. A transaction may modify each key only
+     * once.
+     */
+    json_t *keys;
     size_t size_bytes;
 };
 
 /*
  * Adds changes to the batch, first flushing the pending operations if necessary. The changes must
- * have distinct keys. They go into a single transaction unless they exceed the transaction limits
- * on count or size.
+ * have distinct keys. The changes go into a single transaction unless they exceed a transaction's
+ * limit on operation count or size.
  */
 int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err);
 

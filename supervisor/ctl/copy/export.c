@@ -28,7 +28,10 @@ static int export_record(struct command_context *ctx, const struct record *recor
     }
     line = record_to_json(record, true);
     if (record->lease != 0) {
-        /* A lease that has expired since the export revision gets the smallest TTL. */
+        /*
+         * If the lease has expired since the revision that is being exported, write the smallest
+         * valid TTL (1 second).
+         */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }
     output_json(&ctx->output, line);

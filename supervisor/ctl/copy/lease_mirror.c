@@ -71,7 +71,10 @@ int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
         uint64_t id;
 
         memcpy(&id, json_object_iter_key(at), sizeof(id));
-        /* Advance first, because renew() may remove the current entry. */
+        /*
+         * Move the iterator before calling renew(), which may remove the current lease from the
+         * map.
+         */
         at = json_object_iter_next(leases->due, at);
         if (client_has_passed(due)) {
             rc = renew(leases, id, err);

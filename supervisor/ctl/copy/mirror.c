@@ -1,6 +1,6 @@
 /*
- * The command `metastorectl import --from`. Makes the target equal to a live source store and keeps
- * it in sync. The source is never modified. There are three phases:
+ * The command `metastorectl import --from`. Makes the target store equal to a live source store and
+ * keeps the target in sync. The source is never modified. There are three phases:
  *
  *   copy    Scans both stores (the source at a fixed revision) and writes the differences.
  *   follow  Applies the source's later changes. Prints "equal" whenever it has caught up.
@@ -23,10 +23,13 @@
 #include "supervisor/ctl/copy/lease_mirror.h"
 #include "supervisor/ctl/keys/quote.h"
 
-/* After this much time without a change, check whether source and target are equal. */
+/*
+ * After this much time without a change in the source store, the command checks whether the source
+ * and target stores are equal.
+ */
 #define QUIET_MS 200
 
-/* Maximum number of consecutive copy attempts that do not complete. */
+/* Maximum number of consecutive times that the copy phase may start without completing. */
 #define COPIES_MAX 5
 
 #define DIFFERENCES_NAMED_MAX 10
@@ -38,9 +41,17 @@ struct mirror {
     struct bytes prefix;
     struct batch batch;
     struct lease_mirror leases;
-    int signal_fd;     /* -1 until the first copy has completed. */
-    uint64_t revision; /* Source revision up to which changes have been written or batched. */
-    uint64_t keys;     /* Number of keys in the source at the last count. */
+    /*
+     * Descriptor that delivers stop signals. It is -1 until the copy phase has completed for the
+     * first time.
+     */
+    int signal_fd;
+    /*
+     * Revision of the source store up to which all changes have been written to the target or added
+     * to the pending batch.
+     */
+    uint64_t revision;
+    uint64_t keys; /* Number of keys in the source store when they were last counted. */
     uint64_t differences;
     bool is_equal; /* True if "equal" was printed and nothing has changed since. */
 };
@@ -54,7 +65,10 @@ static int report(struct mirror *mirror, const char *state, struct ms_err *err)
     return output_flush(&mirror->ctx->output, err);
 }
 
-/* Adds a group of changes to the batch, after ensuring that their leases exist in the target. */
+/*
+ * Adds a group of changes to the pending batch of writes, after ensuring that the leases of those
+ * changes exist in the target store.
+ */
 static int apply(struct mirror *mirror, const struct record *changes, size_t count,
                  struct ms_err *err)
 {
@@ -84,12 +98,17 @@ typedef int difference_fn(struct mirror *mirror, const struct record *change, st
 struct walk {
     struct scan source;
     struct scan target;
-    const struct record *wanted; /* Next record of the source, or NULL at the end. */
-    const struct record *found;  /* Next record of the target, or NULL at the end. */
+    /* Next key-value pair of the source store, or NULL at the end of the scan. */
+    const struct record *wanted;
+    /* Next key-value pair of the target store, or NULL at the end of the scan. */
+    const struct record *found;
     difference_fn *on_difference;
 };
 
-/* Processes the smaller of the two current keys and advances past it. */
+/*
+ * Performs one step of comparing the two stores. Takes the current keys of the source scan and the
+ * target scan, processes the smaller key, and advances past that key.
+ */
 static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
 {
     const struct record *wanted = walk->wanted;
@@ -209,10 +228,11 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target has caught up. An idle watch does not prove that, and comparing
- * revisions does not work because the source's revision also advances for keys outside the prefix.
- * Two checks are used instead. If the source has no key newer than mirror->revision, no put is
- * outstanding. If both stores also have the same number of keys, no delete is outstanding.
+ * Prints "equal" if the target store has caught up with the source store. An idle watch does not
+ * prove that the target has caught up. Comparing revisions does not work because the source's
+ * revision also advances for keys outside the prefix. Two checks are used instead. If the source
+ * has no key newer than mirror->revision, no put is outstanding. If both stores also have the same
+ * number of keys, no delete is outstanding.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -246,8 +266,9 @@ static int check_equal(struct mirror *mirror, struct ms_err *err)
 }
 
 /*
- * Runs one iteration of the follow phase. Changes are batched as long as more are immediately
- * available, in order to keep up with a busy source.
+ * Runs one iteration of the follow phase, which applies the source store's new changes to the
+ * target. To keep up with a busy source, changes are collected in a batch as long as more changes
+ * are immediately available.
  */
 static int follow_once(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
@@ -265,7 +286,7 @@ static int follow_once(struct mirror *mirror, struct client_watcher *watcher, st
     return rc == MS_OK ? lease_mirror_renew(&mirror->leases, err) : rc;
 }
 
-/* Applies all changes up to the source's current revision. */
+/* Applies to the target store all changes up to the source store's current revision. */
 static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struct ms_err *err)
 {
     const uint64_t timeout_ms = mirror->source.options.timeout_ms;
@@ -280,8 +301,8 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
             last_change = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(last_change, timeout_ms))) {
             /*
-             * The watch has gone idle, so stop waiting. The verify phase reports any remaining
-             * differences.
+             * The watch has gone idle, so stop waiting for more changes. The final comparison of
+             * the two stores reports any remaining differences.
              */
             mirror->revision = now.revision;
         }
@@ -290,8 +311,8 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
 }
 
 /*
- * Runs the follow phase. Signals are checked only between iterations, so that they never interrupt
- * a write.
+ * Runs the follow phase, which applies the source store's new changes to the target. Signals are
+ * checked only between loop iterations, so that a signal never interrupts a write.
  */
 static int follow(struct mirror *mirror, struct ms_err *err)
 {
@@ -311,7 +332,7 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     }
     if (rc == MS_OK) {
         (void)ctl_signals_read(mirror->signal_fd);
-        /* A second signal aborts the verify phase. */
+        /* A second stop signal aborts the final comparison of the two stores. */
         mirror->source.interrupt_fd = mirror->signal_fd;
     }
     client_watcher_fini(&watcher);

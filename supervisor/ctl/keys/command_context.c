@@ -27,8 +27,8 @@ static int exit_status_of(int status)
 }
 
 /*
- * Prints an error. The text may contain a key or a server message, so it is quoted if it is not
- * printable.
+ * Prints an error message. The text may contain a key or a server message, so the text is quoted if
+ * it has unprintable bytes.
  */
 static void print_error(const char *text)
 {

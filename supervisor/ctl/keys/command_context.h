@@ -1,6 +1,6 @@
 /*
- * Execution context of a data command: sets up the client and the output, runs the command, and
- * maps its result to an exit status.
+ * Execution context of a data command (a command that uses the etcd API). This module sets up the
+ * client and the output, runs the command, and maps its result to an exit status.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_COMMAND_CONTEXT_H
@@ -21,13 +21,16 @@ struct command_context {
     struct client client;
     struct output output;
     struct progress progress;
-    /* Exit status to use if the command returns MS_OK, such as that of a child program. */
+    /*
+     * Exit status to use if the command returns MS_OK. For example, this may be the exit status of
+     * a child program.
+     */
     int exit_status;
 };
 
 /*
- * Handler of a data command. Its return code determines the exit status (see exits.h). err is never
- * NULL.
+ * Handler of a data command (a command that uses the etcd API). The handler's return code
+ * determines the exit status (see exits.h). err is never NULL.
  */
 typedef int data_command_fn(struct command_context *ctx, struct ms_err *err);
 
@@ -35,8 +38,9 @@ typedef int data_command_fn(struct command_context *ctx, struct ms_err *err);
 int command_context_run(data_command_fn *command, const struct arguments *arguments);
 
 /*
- * Builds a range request for the first operand, applying --prefix, --revision and --local. If
- * is_prefix is true, the operand is always a prefix.
+ * Builds a range request for the key given as the command's first operand, taking --prefix,
+ * --revision and --local into account. If is_prefix is true, the operand is treated as a prefix
+ * even without --prefix.
  */
 json_t *command_context_range(const struct command_context *ctx, bool is_prefix);
 
@@ -47,9 +51,10 @@ int command_context_read_input(struct buffer *input, struct ms_err *err);
 int command_context_parse_lease(const char *text, uint64_t *out, struct ms_err *err);
 
 /*
- * Executes one write operation in a transaction, guarded by --if-revision or --if-absent on the
- * first operand. Takes ownership of `operation`. Returns MS_EBUSY if the condition is false, or an
- * error from client_call(). The caller must release *response in all cases.
+ * Executes one write operation in a transaction. If --if-revision or --if-absent was given, the
+ * transaction checks that condition on the key given as the first operand. Takes ownership of
+ * `operation`. Returns MS_EBUSY if the condition is false, or an error from client_call(). The
+ * caller must release *response in all cases.
  */
 int command_context_write(struct command_context *ctx, json_t *operation, json_t **response,
                           struct ms_err *err);

@@ -22,7 +22,7 @@ data_command_fn ctl_del;
 /* Runs `txn`: executes the transaction on standard input. */
 data_command_fn ctl_txn;
 
-/* Runs `watch`: prints each change, or runs a program for it. */
+/* Runs `watch`: prints each change, or runs a program for each change. */
 data_command_fn ctl_watch;
 
 /* Runs `history`: prints the versions of a key that have not been compacted. */

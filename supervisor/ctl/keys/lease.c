@@ -106,7 +106,8 @@ int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
         rc = show_lease(ctx, message_get(json_array_get(leases, i), "ID"), false, err);
-        rc = rc == MS_ENOENT ? MS_OK : rc; /* The lease expired after it was listed. */
+        /* MS_ENOENT is not an error here: the lease expired after the list of leases was read. */
+        rc = rc == MS_ENOENT ? MS_OK : rc;
     }
     json_decref(response);
     return rc;

@@ -111,7 +111,10 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         .event = ctx->arguments->syntax->name,
         .key = mutex->key,
         .revision = mutex->revision,
-        /* Only the foreground process group may read from the terminal. */
+        /*
+         * If standard input is a terminal, keep the child in this process group, because only the
+         * foreground process group may read from the terminal.
+         */
         .new_process_group = isatty(STDIN_FILENO) != 1,
     };
     struct job job;

@@ -27,7 +27,8 @@ void output_init(struct output *output, enum output_format format)
     const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
                              strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
 
-    (void)setlocale(LC_CTYPE, "C.UTF-8"); /* If this fails, table columns may be misaligned. */
+    /* If setlocale() fails, table columns may be misaligned. */
+    (void)setlocale(LC_CTYPE, "C.UTF-8");
     *output = (struct output){.format = format,
                               .is_terminal = is_terminal,
                               .has_colors = is_terminal && !wants_plain,

@@ -1,8 +1,9 @@
 /*
- * Prints the results of data commands in table, JSON or raw format.
+ * Prints the results of data commands (the commands that use the etcd API) in table, JSON or raw
+ * format.
  *
  * The print functions return no status. As with stdio, a failure is remembered, and output_check()
- * reports it.
+ * reports that failure.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_OUTPUT_H
@@ -11,7 +12,7 @@
 
 #include "supervisor/ctl/client/record.h"
 
-/* The order must match the choices of --output. */
+/* The order of these values must match the order of the choices listed for --output. */
 enum output_format {
     OUTPUT_TABLE,
     OUTPUT_JSON,
@@ -27,7 +28,7 @@ struct output {
     size_t key_width;
 };
 
-/* Initializes output, and enables colors if standard output is a terminal that allows them. */
+/* Initializes *output, and enables colors if standard output is a terminal that allows colors. */
 void output_init(struct output *output, enum output_format format);
 
 /*

@@ -16,12 +16,20 @@ struct line {
     size_t count;
 };
 
-/* Maps a keyword of the input to its name in the API. Each table ends with a zeroed row. */
+/*
+ * Maps a keyword of the `txn` command's input to its name in the etcd API. Each keyword table ends
+ * with a zeroed row.
+ */
 struct keyword {
     const char *token;
     const char *name;
-    const char *operand; /* For a comparison target, the JSON member that holds the operand. */
-    bool is_prefix;      /* For an operation, true if it applies to a prefix. */
+    /*
+     * If the keyword names what a condition compares (such as value or version), the name of the
+     * JSON member that holds the operand.
+     */
+    const char *operand;
+    /* If the keyword names an operation, true if that operation applies to a key prefix. */
+    bool is_prefix;
 };
 
 static const struct keyword parts[] = {

@@ -27,8 +27,8 @@ static int run_program(struct command_context *ctx, const struct record *change,
     int rc;
 
     /*
-     * Check for a NUL byte in the key. An environment variable would truncate the key there, and
-     * the result could be mistaken for another key.
+     * Check for a NUL byte in the key. Passing the key in an environment variable would truncate
+     * the key at that byte, and the truncated key could be mistaken for another key.
      */
     if (strlen(change->key.data) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
@@ -85,14 +85,14 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * State of `history`. A watch from the oldest revision returns all changes, including deletions. If
- * history has been compacted, the version that was current at the compaction revision can only be
- * fetched with a read.
+ * State of the `history` command. A watch from the oldest revision returns all changes, including
+ * deletions. If history has been compacted, the version that was current at the compaction revision
+ * can only be fetched with a read.
  */
 struct history {
     struct command_context *ctx;
     uint64_t oldest; /* Oldest revision that is not known to be compacted. */
-    uint64_t shown;  /* Revision of the last line printed. */
+    uint64_t shown;  /* Revision of the last key version that was printed. */
 };
 
 static void show(struct history *history, const struct records *changes)
@@ -119,8 +119,8 @@ static int show_oldest(struct history *history, struct ms_err *err)
 }
 
 /*
- * Prints all changes from history->oldest on. Returns MS_EAGAIN if compaction has advanced
- * history->oldest.
+ * Prints all changes to the key from revision history->oldest onward. Returns MS_EAGAIN if that
+ * revision has been compacted, in which case history->oldest has been advanced.
  */
 static int show_since_oldest(struct history *history, struct ms_err *err)
 {

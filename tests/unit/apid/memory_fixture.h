@@ -114,8 +114,8 @@ static inline void memory_remove(void)
 }
 
 /*
- * Closes the writer's environment. LMDB allows a process to open a database only once, so call this
- * before apid opens it.
+ * Closes the LMDB environment that the fixture writes to. LMDB allows a process to open a database
+ * only once, so call this function before apid opens the database.
  */
 static inline void memory_close_writer(void)
 {

@@ -23,7 +23,9 @@ Test(clock, now_is_monotonic)
     }
 }
 
-/* Simulates a suspend with a time namespace in which only CLOCK_BOOTTIME has advanced. */
+/*
+ * Simulates a system suspend by using a time namespace in which only CLOCK_BOOTTIME has advanced.
+ */
 Test(clock, now_includes_suspended_time)
 {
     static const char offset[] = "boottime 1000 0";

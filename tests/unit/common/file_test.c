@@ -113,7 +113,8 @@ Test(file, sequential_read_collects_a_pipe_until_its_end)
     char data[8];
     int fds[2];
 
-    cr_assert_eq(pipe2(fds, O_DIRECT), 0); /* In packet mode, each read returns one write. */
+    /* O_DIRECT puts the pipe in packet mode, in which each read returns the data of one write. */
+    cr_assert_eq(pipe2(fds, O_DIRECT), 0);
     cr_assert_eq(write(fds[1], "ab", 2), 2);
     cr_assert_eq(write(fds[1], "cd", 2), 2);
     (void)close(fds[1]);

@@ -90,7 +90,7 @@ Test(hash_table, chains_stay_short)
     free(items);
 }
 
-/* This test would take minutes if removal had to search the chain. */
+/* This test would take minutes if removing a node had to search the bucket's chain. */
 Test(hash_table, removal_is_fast_when_all_hashes_collide, .timeout = 20)
 {
     static struct item items[25 * ITEMS];

@@ -1,5 +1,6 @@
 /*
- * Tests advertised addresses and address gossip.
+ * Tests the addresses that members advertise, and how members pass those addresses on to each
+ * other.
  */
 #include "raftd/address_book.h"
 #include "tests/unit/raftd/cluster_fixture.h"

@@ -1,9 +1,9 @@
 /*
  * Test fixture: a cluster of nodes built on node_fixture.h.
  *
- * Messages are delivered only when the test calls for it, and are dropped if the path is blocked or
- * either node is down. Time advances only in cluster_tick. Each node has its own fake apid and its
- * own fake storaged, which checks the IPC protocol.
+ * Messages are delivered only when the test asks for delivery. A message is dropped if the path
+ * between the two nodes is blocked or either node is down. Time advances only in cluster_tick. Each
+ * node has its own fake apid and its own fake storaged, which checks the IPC protocol.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_CLUSTER_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_CLUSTER_FIXTURE_H
@@ -29,15 +29,16 @@ struct cluster {
     struct peers_events events[CLUSTER_NODES_MAX + 1];
     struct ms_config config; /* Configuration of every node, except for the id and --cluster. */
     /*
-     * on_fault is called once, after the node's storaged handles this many more messages. 0
-     * disables the fault.
+     * For each node, the number of further messages that its storaged handles before on_fault is
+     * called once. 0 disables the fault.
      */
     unsigned fault_countdown[CLUSTER_NODES_MAX + 1];
     void (*on_fault)(struct cluster *cluster, node_id id);
     bool stalled[CLUSTER_NODES_MAX + 1]; /* If true, the node's storaged does nothing. */
     /* If true, the node's storaged writes the log but applies nothing. */
     bool slow_apply[CLUSTER_NODES_MAX + 1];
-    bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1]; /* Indexed by [from][to]. */
+    /* True if messages from one node to another are dropped. Indexed by [from][to]. */
+    bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
     uint64_t proposals_lost_count; /* Number of PROPOSALS_LOST messages delivered between nodes. */
@@ -46,7 +47,7 @@ struct cluster {
 
 /* ---- creation ---- */
 
-/* Starts raftd, storaged and one apid for a node whose struct world already exists. */
+/* Starts raftd, storaged and one apid for a node whose fixture (struct world) already exists. */
 static inline void cluster_start_node(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -57,7 +58,7 @@ static inline void cluster_start_node(struct cluster *cluster, node_id id)
     world_link_api(world, 0);
 }
 
-/* Creates and configures a node's struct world without starting the node. */
+/* Creates and configures a node's fixture (struct world) without starting the node. */
 static inline struct world *cluster_add_world(struct cluster *cluster, node_id id)
 {
     struct world *world = world_create();
@@ -120,7 +121,10 @@ static inline bool cluster_is_up(const struct cluster *cluster, node_id id)
 
 /* ---- transfers ---- */
 
-/* Returns the connection with this transfer id, or NULL. Id 0 finds a free slot. */
+/*
+ * Returns the connection of the snapshot transfer with this id, or NULL. Passing id 0 returns a
+ * free slot.
+ */
 static inline struct cluster_transfer *cluster_find_transfer(struct cluster *cluster,
                                                              peers_transfer transfer)
 {
@@ -132,7 +136,10 @@ static inline struct cluster_transfer *cluster_find_transfer(struct cluster *clu
     return NULL;
 }
 
-/* Reports the loss of a transfer's connection to one end, if that node is up. */
+/*
+ * Notifies the node at one end of a snapshot transfer that the connection was lost, if that node is
+ * up.
+ */
 static inline void cluster_lose(struct cluster *cluster, peers_transfer transfer, node_id at)
 {
     const struct peers_events *events = &cluster->events[at];
@@ -142,7 +149,7 @@ static inline void cluster_lose(struct cluster *cluster, peers_transfer transfer
     }
 }
 
-/* Breaks the connection of a transfer and notifies both ends. */
+/* Breaks the connection of a snapshot transfer and notifies both ends. */
 static inline void cluster_break(struct cluster *cluster, struct cluster_transfer *conn)
 {
     const struct cluster_transfer broken = *conn;
@@ -318,7 +325,10 @@ static inline unsigned cluster_limit(const struct cluster *cluster, node_id id)
     return cluster->fault_countdown[id] > 0 ? cluster->fault_countdown[id] : 1000;
 }
 
-/* Subtracts `count` from the node's fault_countdown. Returns true if that triggered the fault. */
+/*
+ * Subtracts `count` from the node's fault_countdown. Returns true if the countdown expired and
+ * triggered the injected fault.
+ */
 static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, unsigned count)
 {
     if (cluster->fault_countdown[id] == 0 || count == 0) {
@@ -332,7 +342,10 @@ static inline bool cluster_advance_fault(struct cluster *cluster, node_id id, un
     return true;
 }
 
-/* Runs a node and its storaged once. Returns true if storaged did any work. */
+/*
+ * Lets a node's raftd and its storaged process their pending work once. Returns true if storaged
+ * did any work.
+ */
 static inline bool cluster_work(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -448,7 +461,10 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     cluster->size = id;
     world = cluster_add_world(cluster, id);
     world->config.join = 1;
-    /* Use a data id that differs from that of any earlier member with this id. */
+    /*
+     * Give the node a data id (the identifier of its data directory) that differs from that of any
+     * earlier member with this node id.
+     */
     world->data_dirs_lost = 1;
     for (node_id other = 1; other < id; other++) {
         if (cluster->worlds[other] != NULL) {
@@ -495,7 +511,7 @@ static inline void cluster_kill_raftd(struct cluster *cluster, node_id id)
     cluster_connect(cluster);
 }
 
-/* Starts a new raftd incarnation on a node whose raftd was killed. */
+/* Starts a new raftd on a node whose raftd was killed. */
 static inline void cluster_restart_raftd(struct cluster *cluster, node_id id)
 {
     cluster->worlds[id]->first_start = false;
@@ -586,7 +602,7 @@ static inline unsigned cluster_count_op(const struct cluster *cluster, node_id i
     return count;
 }
 
-/* Proposes one command through the node's apid and returns its number. */
+/* Proposes one command through the node's apid and returns the command's sequence number. */
 static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
@@ -606,7 +622,8 @@ static inline unsigned drop_timeout_now(struct cluster *cluster, node_id from, n
 
     for (size_t i = 0; i < network->message_count; i++) {
         if (network->messages[i].type == RAFT_MSG_TIMEOUT_NOW && network->messages[i].to == to) {
-            network->messages[i].to = 0; /* A message to node 0 is never delivered. */
+            /* Drop the message by addressing it to node 0, which never receives messages. */
+            network->messages[i].to = 0;
             lost++;
         }
     }

@@ -1,5 +1,5 @@
 /*
- * Tests which requests are deferred during a write stall.
+ * Tests which requests raftd defers while writes to the store are stalled.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 

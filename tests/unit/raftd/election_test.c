@@ -38,7 +38,10 @@ Test(election, absent_leader_is_replaced_without_timeout)
     cluster_destroy(cluster);
 }
 
-/* If the first voter in the campaign order cannot win, the next voter campaigns. */
+/*
+ * When the leader is down, the voters campaign in a fixed order. If the first voter in that order
+ * cannot win, the next voter campaigns.
+ */
 Test(election, next_voter_campaigns_if_first_is_also_down)
 {
     struct cluster *cluster = cluster_create(5);
@@ -57,7 +60,10 @@ Test(election, next_voter_campaigns_if_first_is_also_down)
     cluster_destroy(cluster);
 }
 
-/* A firewall rejects one node's connection, while the other nodes still reach the leader. */
+/*
+ * A firewall rejects the connection from one node to the leader, while the other nodes still reach
+ * the leader. This must not cause an election.
+ */
 Test(election, false_absence_report_causes_no_election)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
@@ -87,7 +93,10 @@ Test(election, lease_reads_keep_the_timeout)
     cluster_destroy(cluster);
 }
 
-/* Entries that only the old leader has are overwritten by the committed ones (Raft 5.3). */
+/*
+ * Entries that only the old leader has are overwritten by committed entries from the new leader
+ * (Raft 5.3).
+ */
 Test(election, entries_of_a_deposed_leader_are_replaced)
 {
     struct cluster *cluster = cluster_create(3);

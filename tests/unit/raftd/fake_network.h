@@ -26,7 +26,10 @@ struct fake_control {
 /* One event that the node sent on a snapshot transfer: an offer, a frame or an abort. */
 struct fake_transfer {
     peers_transfer transfer;
-    /* Has type MsgSnap if the event is an offer. Holds one reference to the snapshot. */
+    /*
+     * If the event is a snapshot offer, this message has type MsgSnap and holds one reference to
+     * the snapshot.
+     */
     struct raft_message offer;
     uint64_t size_bytes; /* Snapshot size, for an offer. */
     bool aborted;        /* True if the event is an abort. */
@@ -120,7 +123,7 @@ static inline void network_revalidate(struct peers *peers)
     (void)peers;
 }
 
-/* Appends an empty event for the transfer and returns it. */
+/* Appends an empty event record for the given snapshot transfer, and returns the record. */
 static inline struct fake_transfer *network_transfer(struct peers *peers, peers_transfer transfer)
 {
     struct fake_network *network = (struct fake_network *)peers;
@@ -161,7 +164,7 @@ static inline void network_snapshot_put(struct peers *peers, peers_transfer tran
     event->fill = frame->len_bytes > 0 ? frame->data[0] : 0;
 }
 
-/* Records that the node aborted a transfer. */
+/* Records that the node aborted a snapshot transfer. */
 static inline void network_snapshot_abort(struct peers *peers, peers_transfer transfer)
 {
     network_transfer(peers, transfer)->aborted = true;

@@ -77,7 +77,10 @@ Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
     struct cluster *cluster = cluster_create(3);
 
     world_settle(cluster->worlds[1]);
-    /* While the leader applies nothing, it can register the data id of at most one member. */
+    /*
+     * While the leader applies nothing, it can record the data directory id of at most one member
+     * in the membership.
+     */
     cluster->slow_apply[1] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 5);
@@ -124,8 +127,10 @@ Test(health, leader_with_lower_commit_index_is_not_followed)
     struct raft_message response = heartbeat;
 
     events->message(events->ctx, &heartbeat);
-    world_run_ok(cluster->worlds[2]); /* The first run detects the new leader. */
-    world_run_ok(cluster->worlds[2]); /* The second run sends the local ReadIndex request. */
+    /* In this first pass over its pending work, the node detects the new leader. */
+    world_run_ok(cluster->worlds[2]);
+    /* In this second pass, the node sends its own ReadIndex request. */
+    world_run_ok(cluster->worlds[2]);
     response.type = RAFT_MSG_READ_INDEX_RESP;
     response.index = status.commit - 1;
     response.read_id =

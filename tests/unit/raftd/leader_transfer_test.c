@@ -74,7 +74,7 @@ Test(leader_transfer, unsuccessful_transfer_fails_after_election_timeout)
     cluster_destroy(cluster);
 }
 
-/* If repeated transfer requests to one voter fail, the leader tries another voter. */
+/* If repeated attempts to transfer leadership to one voter fail, the leader tries another voter. */
 Test(leader_transfer, stopping_leader_tries_another_transferee)
 {
     struct cluster *cluster = cluster_create(3);
@@ -94,7 +94,10 @@ Test(leader_transfer, stopping_leader_tries_another_transferee)
     cluster_destroy(cluster);
 }
 
-/* A transferee must not campaign until it has applied a pending membership change. */
+/*
+ * The target of a leadership transfer must not campaign until it has applied a pending membership
+ * change.
+ */
 Test(leader_transfer, stopping_leader_waits_for_transferee_to_apply_change)
 {
     struct cluster *cluster = cluster_create(3);

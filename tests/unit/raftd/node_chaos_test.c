@@ -46,8 +46,8 @@ static void kill_store(struct world *world)
     ms_link_fini(&world->store.log);
     ms_link_fini(&world->store.apply);
     /*
-     * A state machine rebuilt from the log may be at any index that is durable and known to be
-     * committed.
+     * A state machine that is rebuilt from the log may have any applied index that is durable and
+     * known to be committed.
      */
     if (choose(3) == 0) {
         raft_index commit = ms_status_page_commit(world->page);

@@ -42,8 +42,8 @@ static void write_one_each(struct cluster *cluster)
 }
 
 /*
- * The bootstrap entries add the members one by one. A member's address must not be lost if it
- * arrives before the entry that adds the member is applied.
+ * The bootstrap entries add the members one by one. A member's client URLs may arrive before the
+ * entry that adds the member is applied. The URLs must not be lost in that case.
  */
 Test(node_cluster, initial_members_learn_all_client_urls)
 {
@@ -226,7 +226,10 @@ static void drain_api(struct world *world)
     }
 }
 
-/* The local commit index never exceeds the local log, so it cannot show how far the node lags. */
+/*
+ * A node's commit index never exceeds the end of its own log, so that index cannot show how far the
+ * node lags behind the leader.
+ */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
     struct cluster *cluster = cluster_create(3);
@@ -270,8 +273,8 @@ Test(node_cluster, leader_with_full_disk_transfers_leadership)
 }
 
 /*
- * Clients of a follower get the leader's disk-full rejection once the leader has failed to transfer
- * leadership.
+ * Once a leader with a full disk has failed to transfer leadership, it rejects forwarded proposals.
+ * The followers' clients receive that rejection.
  */
 Test(node_cluster, full_leader_rejects_forwarded_proposals)
 {
@@ -283,7 +286,7 @@ Test(node_cluster, full_leader_rejects_forwarded_proposals)
     report_disk_full(cluster, 1);
     for (unsigned i = 0; i < 8; i++) {
         world_tick(cluster->worlds[1], CLUSTER_TICK_MS);
-        (void)drop_timeout_now(cluster, 1, 2); /* Make the transfer fail. */
+        (void)drop_timeout_now(cluster, 1, 2); /* Make the leadership transfer fail. */
         (void)drop_timeout_now(cluster, 1, 3);
         cluster_settle(cluster);
     }
@@ -363,7 +366,10 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
     cluster_destroy(cluster);
 }
 
-/* The read gets a response even though the unapplied entries exceed the backpressure limit. */
+/*
+ * The read gets a response even though the number of unapplied entries exceeds the limit at which
+ * raftd applies backpressure.
+ */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
     struct cluster *cluster = cluster_create(3);
@@ -426,7 +432,10 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
     cluster_destroy(cluster);
 }
 
-/* The published commit index survives a raftd crash, and the next raftd process trusts it. */
+/*
+ * The commit index on the status page survives a raftd crash, and the next raftd process trusts it.
+ * That index must therefore not cover entries that are about to be replaced.
+ */
 Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_replaced)
 {
     struct cluster *cluster = cluster_create(3);
@@ -447,8 +456,8 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     (void)cluster_propose(cluster, cluster_leader(cluster));
     cluster_settle(cluster);
     /*
-     * Node 1 receives the committed entries that replace its own, but its stalled disk does not
-     * store them.
+     * Node 1 receives the committed entries that replace its own uncommitted entries, but its
+     * stalled disk does not store the new entries.
      */
     cluster_restart_raftd(cluster, 1);
     cluster_settle(cluster);

@@ -3,7 +3,10 @@
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
-/* Creates a three-node cluster in which node 3 is isolated and needs a snapshot to catch up. */
+/*
+ * Creates a three-node cluster in which node 3 is partitioned from the other nodes and needs a
+ * snapshot to catch up.
+ */
 static struct cluster *create_with_laggard(void)
 {
     struct cluster *cluster = cluster_create(3);
@@ -58,8 +61,8 @@ static void both_die(struct cluster *cluster, node_id id)
 }
 
 /*
- * Repeats the installation with the fault injected after 1, 2, 3, ... storaged messages, until a
- * run finishes before the fault.
+ * Repeats a snapshot installation, injecting `fault` after storaged has handled 1 message, then 2
+ * messages, and so on. Stops when an installation finishes before the fault is due.
  */
 static void survive(void (*fault)(struct cluster *cluster, node_id id), node_id victim)
 {

@@ -15,8 +15,8 @@ static struct cluster *create(void)
     }
     cr_assert_eq(cluster_await_leader(cluster), 1);
     /*
-     * Wait until all data ids are registered. Each registration is a membership change, which
-     * revokes the leader lease.
+     * Wait until the ids of all members' data directories are registered in the membership. Each
+     * registration is a membership change, which revokes the leader lease.
      */
     cluster_tick(cluster, 5);
     return cluster;
@@ -28,8 +28,8 @@ static bool has_lease(const struct cluster *cluster, node_id id)
 }
 
 /*
- * Asserts that no node with a lease has been superseded by another leader. All nodes in the test
- * share one clock.
+ * Asserts that no node holding a leader lease has been superseded by another leader. All nodes in
+ * the test share one clock.
  */
 static void check_leases(const struct cluster *cluster)
 {
@@ -85,8 +85,8 @@ Test(node_lease, lease_expires_before_new_leader_is_elected)
 }
 
 /*
- * Creates a cluster as during a rolling configuration change. The leader uses lease reads and has a
- * longer election timeout than the other nodes.
+ * Creates a cluster whose nodes have different settings, as during a rolling change of options. The
+ * leader uses lease reads and has a longer election timeout than the other nodes.
  */
 static struct cluster *create_mixed(bool all_lease)
 {
@@ -150,8 +150,8 @@ Test(node_lease, restarted_follower_honors_guarantee)
 
 /*
  * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. The rejection
- * moves node 2 to a later term, in which its core no longer ignores vote requests to protect the
- * leader's lease.
+ * moves node 2 to a later term, in which its Raft core no longer ignores vote requests to protect
+ * the leader's lease.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -326,8 +326,8 @@ Test(node_lease, restarted_initial_member_honors_guarantee)
 
 /*
  * Creates a single-node leader and restarts it with a blank status page, as after a supervisor
- * restart. If the `change` callback is not NULL, it is first called to modify the stored
- * configuration.
+ * restart. If the `change` callback is not NULL, it is called before the restart to modify the
+ * stored configuration.
  */
 static struct world *restart_single_node(void (*change)(struct fake_conf *conf))
 {

@@ -44,7 +44,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
     op = cluster_propose(cluster, 4);
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
-    /* With node 3 isolated, the new member is needed for the quorum. */
+    /* With node 3 partitioned from the other nodes, the new member is needed for the quorum. */
     cluster_isolate(cluster, 3, true);
     op = cluster_propose(cluster, 1);
     cluster_tick(cluster, 1);
@@ -53,8 +53,8 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
 }
 
 /*
- * The request waits until the election ends, so it is the first request that the new leader
- * handles.
+ * The membership request waits until the election ends, so it is the first request that the new
+ * leader handles.
  */
 Test(node_members, new_leader_waits_for_contact_with_members)
 {
@@ -73,8 +73,8 @@ Test(node_members, new_leader_waits_for_contact_with_members)
 }
 
 /*
- * The new member's core drops ReadIndex responses until the membership that it has applied includes
- * the leader.
+ * The new member's Raft core drops ReadIndex responses until the member has applied a membership
+ * that includes the leader.
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
@@ -114,7 +114,10 @@ Test(node_members, second_voter_is_learner_until_caught_up)
     cluster_destroy(cluster);
 }
 
-/* The learner has almost the whole log, but as a voter it would block all commits. */
+/*
+ * The learner has almost the whole log, but it is stalled. If it were promoted to a voter, it would
+ * block all commits.
+ */
 Test(node_members, stalled_learner_is_not_promoted)
 {
     struct cluster *cluster = cluster_create(1);
@@ -194,8 +197,8 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * The node has only the first log entry, which lists the earlier member with the same id as the
- * sole voter.
+ * A node that replaces an initial member has only the first log entry. That entry lists the
+ * replaced member, which had the same id, as the sole voter. The node must not elect itself.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
@@ -387,7 +390,10 @@ Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
     cluster_destroy(cluster);
 }
 
-/* The node was started with --join, but must not conclude that it is still waiting to be added. */
+/*
+ * The removed node was started with --join, but must not conclude that it is still waiting to be
+ * added.
+ */
 Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 {
     struct cluster *cluster = cluster_create(3);
@@ -409,8 +415,8 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 }
 
 /*
- * The crash closes the connection that would have replicated the removal. The next raftd learns of
- * the removal when its connection is rejected.
+ * The raftd crash closes the connection that would have replicated this member's removal. The next
+ * raftd learns of the removal when a peer rejects its connection.
  */
 Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
@@ -467,8 +473,8 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
 }
 
 /*
- * The node should apply its removal before it exits, so that it detects the removal after a
- * restart. It waits only a limited time for that.
+ * A removed node should apply its removal before it exits, so that it detects the removal after a
+ * restart. The node waits only a limited time for the removal to be applied.
  */
 Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {

@@ -62,7 +62,10 @@ static void receive(struct cluster *cluster, node_id at, const struct raft_messa
     cluster->events[at].message(cluster->events[at].ctx, message);
 }
 
-/* The node lacks entries that it acknowledged, as if its data directory were an older copy. */
+/*
+ * The node lacks entries that it acknowledged, as if its data directory had been replaced by an
+ * older copy.
+ */
 Test(node_peers, missing_acknowledged_entries_are_fatal)
 {
     struct cluster *cluster = create_with_leader_1();
@@ -91,7 +94,7 @@ static struct raft_basic_status core_of(struct cluster *cluster, node_id id)
     return basic;
 }
 
-/* Invalid messages from any sender are dropped without changing the core's state. */
+/* Invalid messages from any sender are dropped without changing the Raft core's state. */
 Test(node_peers, invalid_raft_messages_are_ignored)
 {
     struct cluster *cluster = create_with_leader_1();

@@ -3,7 +3,10 @@
  */
 #include "tests/unit/raftd/node_fixture.h"
 
-/* A rebuild of the state machine stops at a change that has no recorded configuration. */
+/*
+ * A rebuild of the state machine stops at a membership change that has no configuration record in
+ * the log. Even a change without any effect therefore needs such a record.
+ */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
     static const uint8_t nonsense[4] = {0xff, 0xff, 0xff, 0xff};
@@ -74,7 +77,10 @@ Test(node_restart, partly_durable_batch_resumes_after_durable_part)
 {
     struct world *world = world_create_leader();
 
-    /* Propose one batch that is too large for a single record on this ring. */
+    /*
+     * Propose one batch of commands that is too large to fit in a single log record on this IPC
+     * ring.
+     */
     for (unsigned i = 0; i < 20; i++) {
         cr_assert(api_propose_sized(world, 0, 8192));
     }
@@ -99,7 +105,8 @@ Test(node_restart, ack_sent_before_crash_is_processed)
     world_run_ok(world);
     cr_assert_eq(store_write(&world->store, 10), 1);
     store_send_durable(&world->store);
-    world_kill_store(world); /* The node drains the link before closing it. */
+    /* The node reads the remaining messages from storaged before it closes the link. */
+    world_kill_store(world);
     world_run_ok(world);
     cr_assert_eq(ms_status_page_commit(world->page), 3);
     world_destroy(world);
@@ -257,7 +264,7 @@ Test(node_restart, storaged_crash_restarts_loading)
     cr_assert_eq(store_write(&world->store, 10), 1);
     restart_raftd(world);
     world_run_ok(world);
-    /* Serve only the first of several LOG_READ requests. */
+    /* Respond to only the first of several LOG_READ requests. */
     cr_assert_eq(store_apply(&world->store, 1), 1);
     world_run_ok(world);
     cr_assert_eq(world->ready_calls, 0);
@@ -285,7 +292,10 @@ Test(node_restart, interrupted_bootstrap_resumes)
     world_destroy(world);
 }
 
-/* The hard state is written after the entries, so a crash can lose it. */
+/*
+ * The hard state is written after the entries, so a crash can lose the hard state and keep the
+ * entries.
+ */
 Test(node_restart, term_of_the_last_entry_counts_if_the_hard_state_is_older)
 {
     struct world *world = world_create_leader();

@@ -396,8 +396,8 @@ Test(node, response_to_an_apid_that_was_replaced_is_dropped)
 }
 
 /*
- * An administrator's ReadIndex request is handled like an apid's, but is rejected immediately if
- * the core is not running.
+ * An administrator's ReadIndex request is handled like a request from an apid, except that it is
+ * rejected immediately if the Raft core is not running.
  */
 Test(node, admin_read_index_returns_commit_index)
 {

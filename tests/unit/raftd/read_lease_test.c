@@ -18,7 +18,7 @@
 static const struct raft_basic_status leading = {
     .state = RAFT_STATE_LEADER, .lead = 1, .term = 4, .term_committed = true};
 
-/* Records a renewal request as if it had been sent at at_ms. */
+/* Records a request to renew the leader lease, as if the request had been sent at time at_ms. */
 static void simulate_request(struct read_lease *lease, uint64_t at_ms)
 {
     lease->last_seq++;
@@ -96,7 +96,10 @@ Test(read_lease, ends_with_leadership_and_ignores_older_responses)
     cr_assert_eq(lease.end.ns, 1200 * MS + LENGTH_NS);
 }
 
-/* A transferee may campaign at any time, even after the transfer was abandoned. */
+/*
+ * The target of a leadership transfer may campaign at any time, even after the transfer was
+ * abandoned.
+ */
 Test(read_lease, transfer_revokes_lease_for_rest_of_term)
 {
     struct raft_basic_status basic = leading;

@@ -64,7 +64,10 @@ Test(status_writer, leader_publishes_full_commit_index)
     ms_status_page_unmap(f.page);
 }
 
-/* A follower's log may still end in entries that the leader has overwritten. */
+/*
+ * A follower's log may still end in entries that the leader has overwritten, so the commit index on
+ * the status page must not exceed the follower's durable index.
+ */
 Test(status_writer, follower_publishes_only_locally_durable_commit)
 {
     struct fixture f;
@@ -80,7 +83,10 @@ Test(status_writer, follower_publishes_only_locally_durable_commit)
     ms_status_page_unmap(f.page);
 }
 
-/* A recently removed member may have acknowledged writes that are not yet applied here. */
+/*
+ * A recently removed member may have acknowledged writes that the remaining sole voter has not
+ * applied yet.
+ */
 Test(status_writer, sole_voter_requires_applied_membership)
 {
     struct fixture f;

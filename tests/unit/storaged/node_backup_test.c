@@ -8,7 +8,7 @@
 
 #define PUTS 300
 
-/* The ring is small, so that the snapshot needs several chunks. */
+/* The IPC ring is small, so that the snapshot is sent in several chunks. */
 #define RING_BYTES 8192
 
 static struct node_fixture f;
@@ -109,7 +109,10 @@ Test(node_backup, concurrent_backups_are_limited)
     fixture_fini(&f);
 }
 
-/* The snapshots requested by a dead apid are discarded, and its backup slots become free. */
+/*
+ * When an apid dies, the snapshots that it requested are discarded, and the slots that its backups
+ * occupied in storaged become free.
+ */
 Test(node_backup, backups_end_when_their_apid_dies)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_APID};

@@ -9,7 +9,7 @@
 
 #define FIRST_SEGMENT "0000000000000001.wal"
 
-/* Enough entries to reach the second segment, because each entry occupies one block. */
+/* Enough entries to reach the second WAL segment, given that each entry occupies one block. */
 #define TWO_SEGMENTS_OF_ENTRIES (wal_segment_bytes_for(0) / WAL_BLOCK_BYTES)
 
 TestSuite(node_corruption, .timeout = 120);
@@ -72,8 +72,8 @@ static void await_log_compaction(struct node_fixture *f, raft_index index)
 }
 
 /*
- * Waits until the whole log is compacted. Then restarts with full verification and checks that the
- * state, term and vote survived.
+ * Waits until the whole log is compacted. Then restarts the node with full verification of the log,
+ * and checks that the state, term and vote survived.
  */
 static void expect_recovered(struct node_fixture *f)
 {

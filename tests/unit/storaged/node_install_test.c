@@ -146,7 +146,10 @@ static void send_chunk(struct node_fixture *f, uint64_t transfer, const uint8_t 
     ms_link_flush(&f->apply);
 }
 
-/* Sends the snapshot's remaining bytes up to offset `end` and waits until they are acknowledged. */
+/*
+ * Sends the snapshot's remaining bytes up to offset `end`, and waits until storaged acknowledges
+ * them.
+ */
 static void send_up_to(struct node_fixture *f, uint64_t transfer,
                        const struct shipped_snapshot *shipped_snapshot, uint64_t end,
                        struct ms_snap_progress *progress)
@@ -279,7 +282,10 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_neq(after.epoch, before.epoch);
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
-    /* The snapshot's operations carry this apid's client id, so the apid receives their results. */
+    /*
+     * The operations that the snapshot covers carry this apid's client id, so the apid receives
+     * their results.
+     */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;
 
@@ -349,7 +355,7 @@ Test(node_install, apids_are_notified_before_raftd)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* The step of the installation at which storaged or raftd dies. */
+/* The point in a snapshot installation at which storaged or raftd dies. */
 enum crash_point {
     CRASH_IN_TRANSFER,
     CRASH_AFTER_TRANSFER,
@@ -382,7 +388,7 @@ static void advance_to(struct node_fixture *f, enum crash_point crash_point,
     }
 }
 
-/* Completes the remaining steps, as raftd does after reconnecting. */
+/* Completes the remaining steps of the snapshot installation, as raftd does after reconnecting. */
 static void resume_install(struct node_fixture *f, enum crash_point crash_point,
                            const struct shipped_snapshot *shipped_snapshot)
 {
@@ -466,8 +472,8 @@ Test(node_install, a_graceful_stop_during_installation_is_recoverable)
 }
 
 /*
- * A new raftd receives no state report until storaged has completed the snapshot installation that
- * the old raftd started.
+ * A new raftd receives no report of the log state or apply state until storaged has completed the
+ * snapshot installation that the old raftd started.
  */
 Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
 {

@@ -44,8 +44,8 @@ Test(node, nothing_is_applied_before_it_is_durable)
 }
 
 /*
- * Sends APPLY_ENTRIES with one put whose value is so large that storaged reads it in the ring
- * instead of copying it. The header claims `count` entries.
+ * Sends APPLY_ENTRIES with one put. The value is so large that storaged reads it directly from the
+ * IPC ring instead of copying it. The message header declares `count` entries.
  */
 static void send_long_put(struct node_fixture *f, raft_index index, uint64_t number, uint32_t count)
 {
@@ -67,7 +67,10 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
                  MS_OK);
 }
 
-/* Closing the link unmaps the ring that holds the value, so the pending batch must be dropped. */
+/*
+ * Closing the link unmaps the IPC ring that holds the large value, so storaged must drop the batch
+ * of entries that it has not applied yet.
+ */
 Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD};
@@ -91,7 +94,8 @@ Test(node, a_large_value_in_a_malformed_message_is_not_applied)
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(apply.applied, 0);
     /*
-     * These puts exceed the ring's capacity, so each message must be released after it is applied.
+     * Together, these puts exceed the IPC ring's capacity, so storaged must release each message
+     * after applying it.
      */
     for (uint64_t i = 1; i <= 9; i++) {
         send_long_put(&f, i, i, 1);
@@ -170,7 +174,10 @@ Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
     fixture_connect_apid(&f, &opened);
     fixture_do_put(&f, 1);
     for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
-        /* If storaged read the last request, it would respond at once. */
+        /*
+         * The last request waits for an index that is already applied, so storaged would respond at
+         * once if it read that request.
+         */
         struct ms_wait_applied wait = {.request = i + 1,
                                        .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};
 
@@ -366,8 +373,8 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 }
 
 /*
- * Appends a configuration change. If `record` is set, also records the resulting configuration.
- * Otherwise, the append carries a commit index that covers the change.
+ * Appends a configuration change. If `record` is true, also writes the resulting configuration to
+ * the log. If `record` is false, the append instead carries a commit index that covers the change.
  */
 static void append_change(struct node_fixture *f, bool record)
 {
@@ -413,8 +420,8 @@ static void stop_and_start(struct node_fixture *f)
 }
 
 /*
- * A configuration is recorded only after its change is committed, so the record proves that the
- * change is committed.
+ * A configuration is written to the log only after its membership change is committed. The
+ * configuration record therefore proves that the change is committed.
  */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {
@@ -436,7 +443,8 @@ Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 }
 
 /*
- * Simulates a power failure after the commit index was written but before the configuration record.
+ * Simulates a power failure after the commit index was written but before the configuration record
+ * was written.
  */
 Test(node, a_change_whose_configuration_is_not_recorded_waits_for_raftd)
 {

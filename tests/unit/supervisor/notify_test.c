@@ -90,7 +90,10 @@ Test(notify, invalid_address_is_an_error)
     cr_assert_eq(notify_ready(&err), MS_EIO);
 }
 
-/* sd_notify() would block forever in this situation. */
+/*
+ * sd_notify() would block forever on a full socket. The supervisor's own notification functions
+ * must not block.
+ */
 Test(notify, full_socket_does_not_block)
 {
     struct ms_instant began;

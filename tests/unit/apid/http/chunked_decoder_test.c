@@ -8,8 +8,8 @@
 #include <string.h>
 
 /*
- * Decodes `text` in parts of `step` bytes and returns the length of the data in `buffer`. *rest is
- * the decoder's last return value.
+ * Decodes `text` in parts of `step` bytes, and returns the length of the decoded data in `buffer`.
+ * Stores the decoder's last return value in *rest.
  */
 static size_t decode(char *buffer, const char *text, size_t step, ssize_t *rest)
 {

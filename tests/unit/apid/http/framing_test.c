@@ -66,7 +66,10 @@ Test(framing, missing_or_duplicate_host_is_detected)
     cr_assert_eq(CHECK("GET /k HTTP/1.1\r\n\r\nHost: in-the-body\r\n", true), FRAMING_HOST);
 }
 
-/* libh2o passes only complete headers, but the check must never read past its input anyway. */
+/*
+ * libh2o passes only complete headers to the framing check, but the check must never read past its
+ * input even if the headers are truncated.
+ */
 Test(framing, truncated_headers_are_not_overread)
 {
     static const char request[] = "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n";

@@ -9,7 +9,10 @@
 #define GET  ":method=GET|:scheme=http|:path=/k|:authority=h"
 #define POST ":method=POST|:scheme=http|:path=/k|:authority=h"
 
-/* Validates headers that are written as name=value|name=value, and returns the resulting state. */
+/*
+ * Validates headers that are written as name=value|name=value, and returns the validator's
+ * resulting state.
+ */
 static struct h2_header_check *add(const char *text)
 {
     static struct h2_header_check check;

@@ -8,7 +8,7 @@
 #include "tests/unit/apid/api_fixture.h"
 
 static bool is_out_of_memory;
-static unsigned live_callbacks; /* Number of callback tables that have not been freed. */
+static unsigned live_callbacks; /* Number of libnghttp2 callback tables that have not been freed. */
 
 /* The following three functions override those of libnghttp2. */
 

@@ -218,7 +218,8 @@ Test(http, long_keys_get_414)
 
 Test(http, client_receives_413_for_a_large_body)
 {
-    const size_t body_bytes = 8 << 20; /* Too large for the server to read completely. */
+    /* This body is too large for the server to read completely. */
+    const size_t body_bytes = 8 << 20;
     char *request = malloc(body_bytes + 256);
     const char *response;
     int header_bytes;
@@ -462,7 +463,10 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
     }
     /* Mark the connections as idle. */
     http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at);
-    /* One event loop iteration sees all of the following events, and handles the listener first. */
+    /*
+     * apid sees all of the following events in one event loop iteration, and handles the new
+     * connection on the listening socket first.
+     */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);
     cr_assert_eq(send(fds[0], "GET ", 4, 0), 4);

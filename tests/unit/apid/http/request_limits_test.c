@@ -6,7 +6,10 @@
 #include "tests/unit/apid/http/wall_clock.h"
 
 #define STALLED_COUNT 16
-/* Bytes per client. All clients together send twice the memory limit. */
+/*
+ * Number of bytes that each stalled client sends. All clients together send twice the memory limit
+ * for request bodies.
+ */
 #define STALLED_BYTES (FIXTURE_BODIES_MAX / 8)
 
 static char stalled_body[STALLED_BYTES];
@@ -101,7 +104,7 @@ Test(request_limits, stalled_headers_get_503)
 
 /*
  * If slowly arriving request bodies use more than half of the memory limit, the server rejects just
- * enough of those requests.
+ * enough of those requests to get back within half of the limit.
  */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {

@@ -275,7 +275,7 @@ Test(stream, each_send_is_one_http1_chunk)
     (void)close(fd);
 }
 
-/* libh2o's timers use the wall clock, so sending a response must not depend on them. */
+/* libh2o's timers use the wall clock, so sending a response must not depend on those timers. */
 Test(stream, responses_are_sent_after_the_clock_is_set_back)
 {
     struct http2_client client;
@@ -391,7 +391,7 @@ static int open_http1(const char *request)
     return fd;
 }
 
-/* Uses more connections than libh2o can handle in one poll for events. */
+/* This test uses more connections than libh2o can handle in one poll for events. */
 Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {
@@ -444,7 +444,8 @@ Test(stream, stalled_http1_stream_ends_with_a_final_message)
 }
 
 /*
- * During a drain, clients receive GOAWAY, requests in flight are served, and open calls can finish.
+ * During a graceful shutdown (drain), clients receive GOAWAY, requests in flight are served, and
+ * open streaming calls can finish.
  */
 Test(stream, drain_fails_no_request)
 {
@@ -494,7 +495,10 @@ Test(stream, drain_resets_an_incomplete_request)
     http2_client_end(&client);
 }
 
-/* Responses wait for the flow control window, and later requests wait for those responses. */
+/*
+ * While the client's flow control window is closed, responses cannot be sent, and later requests
+ * wait for those responses.
+ */
 Test(stream, closed_windows_hold_back_requests)
 {
     static const nghttp2_settings_entry closed = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};

@@ -34,7 +34,7 @@ static void directory_remove(void)
     (void)nftw(directory, remove_one, 4, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Returns the path of a file in the test directory. The last eight results stay valid. */
+/* Returns the path of a file in the test directory. The last eight returned strings stay valid. */
 static const char *path_of(const char *name, const char *suffix)
 {
     static char paths[8][512];
@@ -371,7 +371,10 @@ Test(tls, client_certificates_are_required)
     directory_remove();
 }
 
-/* The response is written to a TLS session that has already failed. */
+/*
+ * The server writes the pending request's response to a TLS session that has already failed. Other
+ * clients must not be affected.
+ */
 Test(tls, invalid_record_after_a_pending_request_affects_no_other_client)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";

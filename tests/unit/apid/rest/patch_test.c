@@ -97,7 +97,10 @@ Test(patch, invalid_patches_are_rejected)
     }
 }
 
-/* Covers patches that exceed a single transaction, up to and just above PATCH_NAMES_MAX. */
+/*
+ * Covers patches that are too large for a single transaction, with sizes up to and just above
+ * PATCH_NAMES_MAX.
+ */
 Test(patch, largest_patch_passes_ms_op_check)
 {
     static const size_t counts[] = {1, 128, 129, PATCH_NAMES_MAX - 1, PATCH_NAMES_MAX};

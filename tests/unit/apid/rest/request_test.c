@@ -179,7 +179,10 @@ Test(request, listing_takes_limit_and_after)
     cr_assert_arr_eq(t->request.after, "/a/b+c d", 8);
 }
 
-/* Ignoring a parameter would silently change the meaning of the request. */
+/*
+ * Such parameters are rejected, because ignoring a parameter would silently change the meaning of
+ * the request.
+ */
 Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
 {
     static const struct {
@@ -210,7 +213,10 @@ Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
     cr_assert_eq(simple("DELETE", "/2?prefix=true")->request.kind, API_DELETE_PREFIX);
 }
 
-/* A partial value would be stored as the entire value (RFC 9110 14.5). */
+/*
+ * Content-Range is rejected, because a partial value would otherwise be stored as the entire value
+ * (RFC 9110 14.5).
+ */
 Test(request, content_range_is_rejected)
 {
     struct request_input input = {

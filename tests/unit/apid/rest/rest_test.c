@@ -185,8 +185,8 @@ Test(rest, full_rocksdb_store_is_reported_as_full_disk)
 }
 
 /*
- * storaged's last report about free space stays in effect after storaged dies, until its
- * replacement sends a new report.
+ * storaged's last report about free space stays in effect after storaged dies, until the next
+ * storaged process sends a new report.
  */
 Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {
@@ -477,7 +477,8 @@ Test(rest, reads_switch_to_a_new_store_epoch)
     fixture_expect_start(fixture_request(fd, request), "HTTP/1.1 200");
     fixture_send(fd, "GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
     fixture_wait_for(1);
-    fixture_open_store(2, 0); /* The store changes while a read waits for its read index. */
+    /* storaged switches to a new database while a read waits for its read index. */
+    fixture_open_store(2, 0);
     respond_to_read_index(MEMORY_APPLIED);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
     cr_assert_eq(fixture.apid.store->view.epoch, 2);

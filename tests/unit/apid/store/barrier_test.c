@@ -19,7 +19,7 @@ struct world {
     bool is_busy;
     uint64_t now_ns;
     raft_index applied;
-    uint64_t index_request; /* id of the last READ_INDEX */
+    uint64_t index_request; /* Request id of the last READ_INDEX message. */
     /* Request id of the last WAIT_APPLIED. The index it waits for is in waited_index. */
     uint64_t waited;
     raft_index waited_index;
@@ -129,7 +129,9 @@ static void arrive(size_t i, bool serializable)
     }
 }
 
-/* A read that exceeds the read budget is served in a later iteration. */
+/*
+ * A read that exceeds the budget for reads per event loop iteration is served in a later iteration.
+ */
 Test(barrier, reads_wait_when_the_budget_is_used_up)
 {
     world_start(MS_READ_SAFE);
@@ -185,8 +187,8 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * The applied index never decreases in practice. Lowering it shows that the minimum index for
-     * reads is not checked again.
+     * The applied index never decreases in practice. The test lowers it to show that the barrier
+     * does not check the minimum applied index for reads a second time.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -217,7 +219,8 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     arrive(1, false);
     cr_assert(world.served[1]);
     world.status.member_count = 1;
-    world.status.commit = 12; /* the only member acknowledges writes only after applying them */
+    /* A node that is the only member acknowledges writes only after applying them. */
+    world.status.commit = 12;
     arrive(2, false);
     cr_assert(world.served[2]);
 }
@@ -272,7 +275,7 @@ Test(barrier, one_read_index_serves_all_earlier_reads)
     arrive(1, false);
     barrier_pump(&world.barrier);
     /*
-     * This read arrives after READ_INDEX was sent, so the response to that request may be too old
+     * This read arrives after READ_INDEX was sent, so the read index in the response may be too old
      * for this read.
      */
     arrive(2, false);
@@ -361,7 +364,7 @@ Test(barrier, applied_index_is_rechecked_after_storaged_restart)
     barrier_pump(&world.barrier);
     cr_assert_eq(world.wait_count, 1);
     barrier_on_store_replaced(&world.barrier);
-    world.applied = 15; /* storaged applied the index before it died */
+    world.applied = 15; /* storaged applied the entries up to the read index before it died. */
     barrier_on_store_opened(&world.barrier, 0, false);
     cr_assert(world.served[0]);
 }
@@ -423,7 +426,7 @@ static void world_start_waiting(enum ms_read_mode mode)
 {
     world_start(mode);
     world.barrier.port.store_waits = true;
-    world.applied = 0; /* unused when store_waits is set */
+    world.applied = 0; /* The applied index is unused when store_waits is set. */
 }
 
 Test(barrier, waiting_store_receives_the_index)

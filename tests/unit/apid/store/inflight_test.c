@@ -150,8 +150,8 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
 }
 
 /*
- * An operation may have been sent several times. If one copy is rejected, another copy may still
- * have been applied.
+ * An operation may have been proposed several times. If one copy of the proposal is rejected,
+ * another copy may still have been applied.
  */
 Test(inflight, operation_is_rejected_only_with_its_last_copy)
 {
@@ -170,7 +170,10 @@ Test(inflight, operation_is_rejected_only_with_its_last_copy)
     inflight_fini(&table);
 }
 
-/* Compares random adds, sends, removals, resends and rejections with a simple model. */
+/*
+ * Adds, sends, removes, resends and rejects operations at random, and compares the table with a
+ * simple model.
+ */
 Test(inflight, agrees_with_a_model)
 {
     const char *text = getenv("MS_SEED");

@@ -135,7 +135,10 @@ Test(members, invalid_request_is_not_sent_to_raftd)
     (void)close(fd);
 }
 
-/* The dead raftd may have forwarded the request, so resending could apply it twice. */
+/*
+ * The raftd that died may have forwarded the membership request to the leader, so resending the
+ * request could apply the change twice.
+ */
 Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_RAFTD, .end = MS_END_KILLED};
@@ -190,7 +193,8 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);
-    respond(request.request, MS_MEMBER_OK, ""); /* the call has already timed out */
+    /* This response arrives after the client's request has already timed out. */
+    respond(request.request, MS_MEMBER_OK, "");
     respond(0, MS_MEMBER_OK, "");
     fixture_run_once();
     cr_assert_eq(fixture.apid.store->changes_count, 0);

@@ -1,5 +1,6 @@
 /*
- * Tests proposals that are lost, resent, rejected, or delayed by a full ring.
+ * Tests proposals that are lost, resent, rejected, or delayed because the IPC ring to raftd is
+ * full.
  */
 #include "apid/store/private.h"
 
@@ -175,7 +176,10 @@ static unsigned count_proposals(uint64_t duration_ms)
     return count;
 }
 
-/* A follower forwards proposals to the leader and cannot detect their loss. */
+/*
+ * A follower forwards proposals to the leader and cannot detect their loss, so it resends them
+ * after an election timeout.
+ */
 Test(proposals, follower_resends_after_an_election_timeout)
 {
     unsigned count;
@@ -222,7 +226,8 @@ Test(proposals, timeout_reports_an_unknown_outcome)
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504 Gateway Timeout\r\n");
     fixture_expect_part(response, "the outcome is unknown");
-    fixture_apply(id, MS_RESULT_OK, 2); /* the call has already timed out */
+    /* This result arrives after the client's request has already timed out. */
+    fixture_apply(id, MS_RESULT_OK, 2);
     fixture_run_once();
     fixture_start_put(fd, "/b", "v");
     (void)fixture_expect_proposal("/b", &command);

@@ -71,7 +71,7 @@ static void respond_get(uint64_t request, int status, const char *value, uint64_
 
 struct listing {
     struct ms_store_read read;
-    struct ms_op op; /* points into data */
+    struct ms_op op; /* The decoded operation, which points into `data`. */
     uint8_t data[512];
 };
 
@@ -196,8 +196,8 @@ Test(remote, serializable_reads_need_no_index)
 }
 
 /*
- * In a cluster, raftd supplies the read index. storaged, not apid, waits until that index is
- * applied.
+ * In a cluster, raftd supplies the read index. apid passes that index to storaged, which waits
+ * until the index is applied.
  */
 Test(remote, the_read_index_goes_with_the_request)
 {

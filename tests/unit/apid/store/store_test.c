@@ -7,7 +7,7 @@
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/apid/memory_fixture.h"
 
-/* A copy of the result of one call. */
+/* A copy of the result of one call to the store's API. */
 struct outcome {
     unsigned count;
     enum store_status status;
@@ -16,7 +16,8 @@ struct outcome {
     struct ms_op_result op;
     char first[64]; /* the value of the first returned key */
     uint64_t ttl_s;
-    struct store_call *cancels; /* a call to cancel from the done callback, or NULL */
+    /* Another store call that this call's `done` callback cancels, or NULL. */
+    struct store_call *cancels;
 };
 
 static void on_done(void *ctx, const struct store_result *result)
@@ -73,7 +74,10 @@ static void wait_for(const struct outcome *outcome, unsigned count)
 
 /* ---- proposals ------------------------------------------------------------------------------- */
 
-/* Receives the next proposal and decodes its operation into tree, which points into data. */
+/*
+ * Receives the next proposal and decodes its operation into `tree`. The decoded operation points
+ * into the buffer `data`.
+ */
 static struct ms_op_id expect_op(struct ms_op_tree *tree, uint8_t data[512])
 {
     struct ms_ipc_message message = fixture_message(&fixture.raftd, MS_IPC_PROPOSE);
@@ -254,7 +258,7 @@ static void send_first_parts(uint64_t request, const struct ms_result_writer *bo
     fixture_run_once();
 }
 
-/* Writes a range result with the keys /b and /a. It is larger than the ring. */
+/* Writes a range result with the keys /b and /a. The result is larger than the IPC ring. */
 static void write_range(struct ms_result_writer *writer)
 {
     static const uint8_t long_value[3 * FIXTURE_RING_BYTES];
@@ -298,7 +302,9 @@ Test(store, storaged_serves_any_read_only_operation)
     ms_result_writer_fini(&body);
 }
 
-/* apid's own lack of memory must not be reported as a protocol violation by storaged. */
+/*
+ * When apid runs out of memory, it must not treat the failure as a protocol violation by storaged.
+ */
 Test(store, running_out_of_memory_fails_only_the_read)
 {
     static struct ms_op_tree tree;
@@ -326,7 +332,7 @@ Test(store, running_out_of_memory_fails_only_the_read)
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_BUSY);
 
-    /* With this limit, even a short result cannot be copied out of the ring. */
+    /* With a limit of 0, even a short result cannot be copied out of the IPC ring. */
     store->payload_copy.limit = 0;
     store_read(store, &req);
     fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, 100);
@@ -456,7 +462,10 @@ Test(store, lease_reads_pass_the_read_barrier)
 
 /* ---- cancellation from done callbacks -------------------------------------------------------- */
 
-/* One READ_READY releases both reads, and the first read's callback cancels the second. */
+/*
+ * One READ_READY message lets both reads proceed, and the first read's callback cancels the second
+ * read.
+ */
 Test(store, done_may_cancel_a_read_released_at_the_same_time)
 {
     const struct ms_op op = range_of("/a", "");
@@ -489,8 +498,8 @@ Test(store, done_may_cancel_a_read_released_at_the_same_time)
 }
 
 /*
- * An API front end may close a whole connection, canceling its other calls, when one call
- * completes.
+ * When one call completes, an API front end may close the whole connection, which cancels the
+ * connection's other calls.
  */
 Test(store, done_may_cancel_the_call_that_is_next)
 {

@@ -1,6 +1,6 @@
 /*
- * Test fixture for apid/watch: an apid connected to a fake storaged that serves the history in
- * `fake`.
+ * Test fixture for apid/watch: an apid connected to a fake storaged, which serves the key history
+ * stored in the variable `fake`.
  */
 #ifndef METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
@@ -13,7 +13,10 @@
 
 static struct fake_kv_reader fake;
 
-/* Requests that wait for a future applied index. In this fixture, the index equals the revision. */
+/*
+ * Requests from apid that wait for a future applied index. In this fixture, the applied index
+ * equals the revision.
+ */
 static struct {
     struct ms_store_read request;
     uint8_t range[MS_KEY_BYTES_MAX + MS_RANGE_END_BYTES_MAX];
@@ -45,7 +48,8 @@ static inline void respond(const struct ms_store_read *request, const uint8_t *r
 }
 
 /*
- * Responds to the pending requests whose awaited index has been applied, and receives new requests.
+ * Responds to each pending request whose awaited index has been applied, and receives new requests
+ * from apid.
  */
 static inline void serve(void)
 {

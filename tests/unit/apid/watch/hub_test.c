@@ -32,7 +32,8 @@ struct tracked {
     unsigned flags;
     bool allows_fragments;
     unsigned fragments; /* Number of non-final fragments received. */
-    size_t at;          /* Position in the history of the next change to check. */
+    /* Position, in the store's history, of the next change to compare with this watch's events. */
+    size_t at;
     uint64_t compacted; /* The compaction revision that canceled the watch, or 0. */
 };
 
@@ -348,8 +349,8 @@ Test(hub, progress_is_sent_once_the_stream_is_synced)
 }
 
 /*
- * A revision that ends at a page boundary must not wait for the next page, or a progress
- * notification could overtake it.
+ * If a revision's events end exactly at the end of a page of history, they must be sent without
+ * waiting for the next page. Otherwise a progress notification could overtake those events.
  */
 Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {
@@ -387,8 +388,8 @@ Test(hub, progress_never_precedes_the_start_of_a_watch)
 }
 
 /*
- * The last matching event takes the message over the size limit, and the same revision has further
- * changes to other keys.
+ * The last event that matches the watch makes the message exceed the size limit. The same revision
+ * has further changes to keys that the watch does not cover.
  */
 Test(hub, fragmented_revision_has_a_final_message)
 {
@@ -476,7 +477,8 @@ static bool exists(const char *key)
 
 static void change_key(uint64_t *state, unsigned number)
 {
-    static char names[KEYS][12]; /* Static, because the fake store does not copy keys. */
+    /* The key names are static, because the fake store does not copy keys. */
+    static char names[KEYS][12];
     char *key = names[number];
 
     (void)snprintf(key, sizeof(names[0]), "%02u", number);

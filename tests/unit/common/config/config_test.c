@@ -496,7 +496,10 @@ Test(config, reload_applies_reloadable_options_and_lists_the_others)
     cr_assert_str_eq(config.tls_cert, "", "TLS cannot be switched on by a reload");
 }
 
-/* Opening the FIFO again would block until a writer appears, which may never happen. */
+/*
+ * A reload must not open the FIFO again, because open() would block until a writer appears, which
+ * may never happen.
+ */
 Test(config, reload_does_not_wait_for_a_fifo)
 {
     char *argv[] = {(char *)"metastore", (char *)"--config", file_path};

@@ -11,7 +11,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Exceeds the receiver's cmsg buffer, so that the kernel truncates the descriptor list. */
+/*
+ * This many descriptors exceed the receiver's cmsg buffer, so the kernel truncates the descriptor
+ * list.
+ */
 #define FORGED_FDS_MAX (MS_CONTROL_FDS_MAX + 4)
 
 struct control_fixture {
@@ -139,7 +142,10 @@ Test(control, close_is_reported_after_pending_messages)
     (void)close(f.worker);
 }
 
-/* Closing a socket that has unread messages causes ECONNRESET instead of end of file. */
+/*
+ * If a socket is closed while it has unread messages, the other end gets ECONNRESET instead of end
+ * of file.
+ */
 Test(control, reset_is_reported_as_closed)
 {
     const struct ms_control_ping ping = {.seq = 1};

@@ -266,7 +266,8 @@ Test(link, corrupt_ring_is_reported)
 /* ---- doorbells ----------------------------------------------------------------------------- */
 
 /*
- * Flushes both ends once, because the first flush after attaching always checks the wakeup flags.
+ * Flushes both ends of the link once, because the first flush after attaching to a link always
+ * checks the wakeup flags.
  */
 static void settle(struct link_fixture *f)
 {
@@ -296,7 +297,7 @@ Test(link, flush_signals_only_a_sleeping_receiver)
     cr_assert(is_signaled(&f.raftd));
     ms_link_clear_doorbell(&f.raftd);
     cr_assert_not(is_signaled(&f.raftd));
-    ms_link_clear_doorbell(&f.raftd); /* does not block */
+    ms_link_clear_doorbell(&f.raftd); /* This call must not block. */
     link_fixture_fini(&f);
 }
 
@@ -307,7 +308,10 @@ static int events_of(int epoll_fd)
     return epoll_wait(epoll_fd, &event, 1, 0);
 }
 
-/* Also checks ms_link_unwatch(), which is needed because the other end keeps the eventfd open. */
+/*
+ * This test also checks ms_link_unwatch(), which is needed because the other end of the link keeps
+ * the doorbell eventfd open.
+ */
 Test(link, watched_doorbell_is_edge_triggered)
 {
     struct link_fixture f;

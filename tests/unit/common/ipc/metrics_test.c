@@ -182,8 +182,8 @@ Test(metrics, request_latency_is_recorded_by_route)
 }
 
 /*
- * The Prometheus format requires one HELP and one TYPE line per name, before its first sample. All
- * samples of a name must be adjacent.
+ * The Prometheus format requires one HELP line and one TYPE line per metric name, before the first
+ * sample of that metric. All samples of a metric must be adjacent.
  */
 Test(metrics, each_name_has_one_help_line_and_adjacent_samples)
 {

@@ -185,7 +185,7 @@ Test(ring, nothing_is_visible_before_commit)
     ring_fixture_init(&f);
     cr_assert_eq(ms_ring_reserve(&f.producer, 100, &record), MS_OK);
     assert_peek_fails(&f.consumer, MS_EAGAIN);
-    /* A second reservation replaces the first. */
+    /* A second reservation of ring space replaces the first reservation. */
     cr_assert_eq(push(&f.producer, 9, 1), MS_OK);
     assert_pops(&f.consumer, 9, 1);
     assert_peek_fails(&f.consumer, MS_EAGAIN);
@@ -271,7 +271,10 @@ Test(ring, waiting_producer_is_woken_once)
     uint64_t n = 0;
 
     ring_fixture_init(&f);
-    /* The first call after attaching always checks the wakeup flag, so make that call now. */
+    /*
+     * The first call to ms_ring_producer_waits() after attaching to a ring always checks the wakeup
+     * flag, so make that call now.
+     */
     (void)ms_ring_producer_waits(&f.consumer);
     while (push(&f.producer, 100, n) == MS_OK) {
         n++;
@@ -329,7 +332,10 @@ Test(ring, no_wakeup_without_progress)
     ring_fixture_fini(&f);
 }
 
-/* The previous producer may have died after committing a record but before waking the consumer. */
+/*
+ * The previous producer may have died after adding a record to the ring but before waking the
+ * consumer.
+ */
 Test(ring, new_producer_sends_a_missed_wakeup)
 {
     struct ring_fixture f;
@@ -393,7 +399,10 @@ Test(ring, invalid_head_is_corrupt)
 
 Test(ring, invalid_length_is_corrupt)
 {
-    /* These lengths are invalid when only 16 bytes have been published. */
+    /*
+     * These record lengths are invalid when the producer has made only 16 bytes available to the
+     * consumer.
+     */
     static const uint64_t lengths[] = {0,        9,          RECORD_MAX,    RECORD_MAX + 1,
                                        CAPACITY, UINT64_MAX, UINT64_MAX - 8};
 
@@ -514,7 +523,10 @@ Test(ring, descriptor_may_be_closed_once_attached_and_detach_is_repeatable)
 #define STRESS_RECORDS    200000u
 #define STRESS_TIMEOUT_MS 20000
 
-/* Waits for the doorbell. Returns false on timeout, which indicates a lost wakeup. */
+/*
+ * Waits until the doorbell eventfd is signaled. Returns false on timeout, which indicates a lost
+ * wakeup.
+ */
 static bool wait_doorbell(int fd)
 {
     struct pollfd wait = {.fd = fd, .events = POLLIN};
@@ -561,8 +573,8 @@ static int produce(int ring_fd, int own_bell, int other_bell, uint64_t random)
 }
 
 /*
- * Both sides sleep at every opportunity, thousands of times. Any wait that times out fails the
- * test.
+ * The producer and the consumer sleep at every opportunity, thousands of times. Any wait that times
+ * out fails the test.
  */
 Test(ring, no_wake_up_is_lost_between_processes)
 {

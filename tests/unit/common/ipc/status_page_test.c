@@ -16,8 +16,8 @@
 #include "tests/timeouts.h"
 
 /*
- * Word offset of the sequence number in the page. The tests make it odd to simulate a writer that
- * died.
+ * Offset of the sequence number in the status page, in words. The tests make the sequence number
+ * odd to simulate a writer that died during a write.
  */
 enum {
     SEQUENCE_WORD = 1

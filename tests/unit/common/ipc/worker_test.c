@@ -110,7 +110,10 @@ static void on_read_index(void *ctx, const struct ms_read_index *request)
     ms_worker_respond_read_index(seen->worker, &ready);
 }
 
-/* Responds twice: first with a pipe that contains "snap", then with a failure. */
+/*
+ * Responds to the first snapshot request with a pipe that contains "snap", and to the second
+ * request with a failure.
+ */
 static void on_take_snapshot(void *ctx, const struct ms_control_take_snapshot *request)
 {
     struct ms_control_snapshot_taken taken = {.request = request->request, .size_bytes = 4};
@@ -219,7 +222,9 @@ static void send_plain(struct worker_fixture *f, enum ms_control_type type)
     send_message(f, type, &nothing, NULL);
 }
 
-/* Waits for the next message. The caller owns its descriptors. */
+/*
+ * Waits for the next control message. The caller owns any file descriptors attached to the message.
+ */
 static void await_message(struct worker_fixture *f, struct ms_control_message *message)
 {
     struct pollfd wait = {.fd = f->fd, .events = POLLIN};
@@ -581,7 +586,8 @@ static void check_without_handlers(void)
         wait_readable(ms_worker_fd(seen.worker));
         ms_worker_dispatch(seen.worker);
     }
-    expect(dup(STDERR_FILENO) == first_free); /* the unhandled descriptors were closed */
+    /* Check that the descriptors which no handler took were closed. */
+    expect(dup(STDERR_FILENO) == first_free);
 }
 
 Test(worker, unhandled_descriptors_are_closed)

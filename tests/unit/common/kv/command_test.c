@@ -244,7 +244,10 @@ Test(command, one_command_holds_multiple_checkpoints)
     ms_command_checkpoint(&out, 99, &checkpoint);
     cr_assert(checkpoint.lease == 100 && checkpoint.renewal_index == 6 &&
               checkpoint.remaining_s == 7);
-    /* A command must be rejected if it has one checkpoint too many, or a partial checkpoint. */
+    /*
+     * A command must be rejected if it has one more lease checkpoint than allowed, or an incomplete
+     * lease checkpoint.
+     */
     ms_command_encode(&in, data);
     for (unsigned i = 0; i < 2; i++) {
         size_t bytes = i == 0 ? sizeof(body) : MS_COMMAND_CHECKPOINT_BYTES + 1;

@@ -103,7 +103,10 @@ Test(events, compacted_revision_is_rejected)
     cr_assert_eq(seen.count, 0);
 }
 
-/* Both the size limit and the scan limit end a page, and consecutive pages return every event. */
+/*
+ * A page of events ends at either the size limit or the scan limit. Consecutive pages together
+ * return every event.
+ */
 Test(events, pages_are_bounded)
 {
     static uint8_t value[MS_EVENTS_PAGE_BYTES / 10];

@@ -206,7 +206,7 @@ Test(memdb, finds_each_version_at_its_revision)
     fixture_fini(&f);
 }
 
-/* A read transaction does not see later commits until it is restarted. */
+/* A read transaction does not see later LMDB commits until it is restarted. */
 Test(memdb, read_transaction_sees_one_commit)
 {
     struct ms_store_meta meta;
@@ -371,8 +371,8 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
 }
 
 /*
- * Builds the records of a long key by hand: a marker in the index database, and a branch entry that
- * holds the rest of the key.
+ * Builds the records of a long key by hand. The index database gets a marker record with the start
+ * of the key. The marker points to a "branch", whose entry holds the rest of the key.
  */
 Test(memdb, long_keys_are_stored_in_branches)
 {
@@ -386,7 +386,10 @@ Test(memdb, long_keys_are_stored_in_branches)
     memset(key, 'x', sizeof(key));
     fixture_init(&f);
     change(&f, "w", 2, "before");
-    /* The marker is the first 510 key bytes plus a zero byte. It points to branch 7. */
+    /*
+     * The marker record's key is the first 510 bytes of the long key plus a zero byte. The record
+     * points to branch 7, which holds the rest of the long key.
+     */
     memcpy(part, key, 510);
     part[510] = 0;
     rev_bytes(7, 0, branch);
@@ -468,7 +471,10 @@ Test(memdb, corrupt_records_are_detected)
     expect_corrupt(&f, "k");
 }
 
-/* An empty or cyclic branch must return an error rather than crash or loop. */
+/*
+ * A branch holds the rest of a long key. Reading an empty or cyclic branch must return an error
+ * rather than crash or loop.
+ */
 Test(memdb, corrupt_branches_are_detected)
 {
     uint8_t key[1200];
@@ -518,7 +524,8 @@ Test(memdb, incomplete_or_invalid_store_is_rejected)
     cr_assert_eq(ms_memdb_attach(f.env, &db, NULL), MS_ECORRUPT);
     begin_writing(&f);
     f.meta.layout = MS_MEMDB_LAYOUT;
-    f.meta.compact_revision = 5; /* above the current revision */
+    /* This compact revision is invalid, because it is above the current revision. */
+    f.meta.compact_revision = 5;
     commit(&f);
     cr_assert_eq(ms_memdb_attach(f.env, &db, NULL), MS_ECORRUPT);
     begin_writing(&f);

@@ -71,7 +71,8 @@ Test(range, a_page_ends_at_its_size_or_limit_and_counts_no_further)
     (void)expect(&op, "a/1 ", 1, true);
     op.get.page_bytes = 10;
     (void)expect(&op, "a/1 a/2 ", 2, true);
-    op.get.page_bytes = 26; /* exactly the size of all five keys and values */
+    /* This page size is exactly the total size of all five keys and values. */
+    op.get.page_bytes = 26;
     (void)expect(&op, "a/1 a/2 a/3 a/4 a/5 ", 5, false);
     op.get.limit = 5;
     (void)expect(&op, "a/1 a/2 a/3 a/4 a/5 ", 5, false);
@@ -280,7 +281,7 @@ Test(range, sorts_more_data_than_fits_in_memory)
     cr_assert_eq(summary.count, 350);
     cr_assert(!summary.more);
     cr_assert_geq(fake.walks, 4);
-    /* With a limit, scanning stops once the limit is reached. */
+    /* If the range read has a limit, scanning stops once the limit is reached. */
     order = (struct order){.last_version = UINT64_MAX};
     op.get.limit = 150;
     fake.walks = 0;

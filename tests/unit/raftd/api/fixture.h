@@ -16,7 +16,7 @@ struct responses_fixture {
     struct api_client_ref ref;
 };
 
-/* Creates the link and attaches raftd's end to an apid slot. */
+/* Creates the link, and attaches raftd's end to the slot that raftd keeps for one apid. */
 static inline void responses_init(struct responses_fixture *f, uint64_t ring_bytes)
 {
     struct ms_link_info info = {.kind = MS_LINK_API_RAFT,
@@ -55,7 +55,7 @@ static inline bool responses_next(struct responses_fixture *f, struct ms_ipc_mes
     return true;
 }
 
-/* Allocates with malloc, or fails if ctx points to a true flag. */
+/* Allocates memory with malloc(). Fails instead if ctx points to a bool that is true. */
 static inline void *fixture_alloc(void *ctx, size_t len_bytes)
 {
     bool *fail = ctx;

@@ -32,7 +32,7 @@ static void expect(struct responses_fixture *f, uint64_t request, raft_index ind
     cr_assert_eq(body.reason, reason);
 }
 
-/* A later ReadIndex request also confirms all earlier ones (Raft thesis 6.4). */
+/* The result of a later ReadIndex request also confirms all earlier requests (Raft thesis 6.4). */
 Test(read_queue, later_result_completes_earlier_requests)
 {
     struct responses_fixture f;

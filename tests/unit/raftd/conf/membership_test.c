@@ -1,5 +1,5 @@
 /*
- * Tests the conversions between the core's configuration, the stored membership and the status
+ * Tests the conversions between the Raft core's configuration, the stored membership and the status
  * page.
  */
 #include "raftd/conf/membership.h"

@@ -19,8 +19,8 @@
 #define FIXTURE_READS_MAX   64
 
 /*
- * State of the test allocator. If countdown is not negative, allocations fail after that many more
- * have succeeded.
+ * State of the test allocator. If `countdown` is zero or more, that many further allocations
+ * succeed and later allocations fail. A negative value disables failures.
  */
 struct fixture_memory {
     long live;
@@ -69,7 +69,7 @@ struct fixture_node {
     raft_index applied;
     struct raft_read_state reads[FIXTURE_READS_MAX];
     size_t read_count;
-    bool fetch;                   /* If true, storage returns MS_EAGAIN for entries. */
+    bool fetch;                   /* If true, the storage callback for entries returns MS_EAGAIN. */
     struct raft_message work[64]; /* Pending storage messages, oldest first. */
     size_t work_count;
 };
@@ -80,7 +80,8 @@ struct fixture {
     struct raft_message queue[FIXTURE_QUEUE_MAX];
     size_t queued;
     uint64_t seed;
-    bool hold_storage; /* If true, storage messages wait for an explicit fixture_work(). */
+    /* If true, storage messages stay queued until the test calls fixture_work(). */
+    bool hold_storage;
     void (*applied)(struct fixture *f, struct fixture_node *node, const struct raft_entry *entry);
     /* Indexed by sender and recipient. True if that link drops messages. */
     bool partitioned[FIXTURE_NODES_MAX + 1][FIXTURE_NODES_MAX + 1];

@@ -238,7 +238,7 @@ Test(raft_limits, 7_failed_snapshot_is_sent_again)
 {
     need_snapshot();
     fixture_isolate(&f, 3, true);
-    while (f.queued > 0) { /* Drop the snapshot. */
+    while (f.queued > 0) { /* Drop the queued snapshot message. */
         f.queued--;
         raft_message_release(&f.nodes[0].options.alloc, &f.queue[f.queued]);
     }

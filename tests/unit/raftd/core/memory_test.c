@@ -1,13 +1,16 @@
 /*
- * Tests that any allocation may fail, that the failure leaves the core unchanged, and that the
- * event can be retried.
+ * Tests that any allocation in the Raft core may fail, that the failure leaves the core unchanged,
+ * and that the failed call can be retried.
  */
 #include "raftd/core/core.h"
 #include "tests/unit/raftd/core/fixture.h"
 
 static struct fixture f;
 
-/* A comparable copy of all state that an event can change. */
+/*
+ * A copy of all node state that a call into the Raft core can change, for comparing the state
+ * before and after the call.
+ */
 struct node_state {
     struct raft_status status;
     size_t messages;
@@ -50,7 +53,8 @@ static struct node_state capture_state(const struct raft *raft)
 }
 
 /*
- * Runs an event on node 1, failing its first allocation, then its second, and so on until the event
+ * Calls `event`, which makes one call into the Raft core of node 1. The first attempt fails the
+ * first allocation, the second attempt fails the second allocation, and so on until `event`
  * succeeds. Checks that each failure leaves the node unchanged. Returns the number of failures.
  */
 static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
@@ -156,7 +160,10 @@ static unsigned process_ready_with_failures(void)
         }
         raft_ready_release(node->raft, &ready);
         if (!node->options.async_storage) {
-            /* raft_advance() keeps the steps that it completed before a failure. */
+            /*
+             * If raft_advance() fails, it does not undo the work that it completed before the
+             * failure.
+             */
             failures += retry_with_failures(do_advance, NULL);
         }
     }
@@ -329,13 +336,13 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
         fixture_flush(&f, 3);
     }
     /*
-     * Process another event first, so that the event under test does not need to reserve more
-     * memory.
+     * Make another call into the Raft core first, so that the call under test does not need to
+     * reserve more memory.
      */
     cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     /*
      * Let the allocation for the stable entries succeed. Fail the next allocation, which would
-     * combine them with the unstable entry.
+     * combine the stable entries with the unstable entry.
      */
     f.nodes[0].memory.countdown = 1;
     f.nodes[0].memory.failed = false;

@@ -1,7 +1,8 @@
 /*
  * Runs whole clusters under random faults: lost and reordered messages, crashes, slow disks,
- * membership changes and log compaction. Checks that Raft's safety properties (figure 3) always
- * hold, and that entries commit again after the faults stop. Set MS_SEED to replay a run.
+ * membership changes and log compaction. Checks that Raft's safety properties (figure 3 of the Raft
+ * paper) always hold, and that entries commit again after the faults stop. Set MS_SEED to replay a
+ * run.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -85,7 +86,8 @@ static void random_change(struct fixture_node *node)
     if (change.count == 1) {
         change.transition = RAFT_TRANSITION_AUTO;
     }
-    (void)raft_propose_conf_change(node->raft, &change); /* The proposal may be dropped. */
+    /* Ignore the result, because the Raft core may drop the proposal. */
+    (void)raft_propose_conf_change(node->raft, &change);
 }
 
 static void random_fault(struct fixture_node *node)
@@ -159,7 +161,8 @@ static void propose_something(struct fixture_node *node)
 
     cr_assert_lt(next_byte, sizeof(bytes));
     next_byte++;
-    (void)raft_propose(node->raft, &entry, 1); /* The proposal may be dropped. */
+    /* Ignore the result, because the Raft core may drop the proposal. */
+    (void)raft_propose(node->raft, &entry, 1);
 }
 
 static void work_some(struct fixture_node *node)
@@ -330,9 +333,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 }
 
 /*
- * Regression test for a leader that stayed in an old term forever. The leader needed a member that
- * had a higher term. That member did not campaign, because it had applied its own removal and did
- * not know that it had been added again.
+ * Regression test for a leader that stayed in an old term forever. The leader's quorum depended on
+ * a member that had a higher term. That member did not campaign, because it had applied its own
+ * removal and did not know that it had been added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

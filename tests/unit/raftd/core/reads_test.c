@@ -258,7 +258,10 @@ static void start_with_full_read_queue(void)
         rc = read_on(1, taken);
         taken += rc == MS_OK;
         if (taken % 1000 == 0) {
-            /* Drain the heartbeats, so that the outbox limit is not reached first. */
+            /*
+             * Remove the pending heartbeats, so that the limit on outgoing messages is not reached
+             * before the limit on waiting reads.
+             */
             cr_assert_eq(raft_ready(fixture_node(&f, 1)->raft, &ready), MS_OK);
             raft_ready_release(fixture_node(&f, 1)->raft, &ready);
             cr_assert_eq(raft_advance(fixture_node(&f, 1)->raft), MS_OK);
@@ -275,7 +278,10 @@ Test(raft_reads, waiting_reads_are_bounded)
     fixture_fini(&f);
 }
 
-/* Only a heartbeat response or a step-down can empty the queue, so both must remain possible. */
+/*
+ * Only a heartbeat response or a step-down can empty the queue of waiting reads, so both must
+ * remain possible while that queue is full.
+ */
 Test(raft_reads, full_read_queue_blocks_only_reads)
 {
     const struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESP,

@@ -122,7 +122,7 @@ Test(raft_restart, restarted_leader_is_reelected_if_allowed)
     restart_leader(true);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);
     cr_assert_eq(fixture_status(&f, 1).term, 2);
-    /* The lease still blocks votes for any other member. */
+    /* The leader lease still prevents the followers from voting for any other member. */
     cr_assert_eq(raft_campaign(fixture_node(&f, 2)->raft), MS_OK);
     fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 1).state, RAFT_STATE_LEADER);

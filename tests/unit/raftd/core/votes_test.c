@@ -102,8 +102,8 @@ Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 }
 
 /*
- * Nodes 1 and 2 are a majority of the old three voters. They must not elect a leader, because nodes
- * 3, 4 and 5 are a majority of the current five voters.
+ * Nodes 1 and 2 are a majority of the three voters in the old configuration. They must not elect a
+ * leader, because nodes 3, 4 and 5 are a majority of the five voters in the current configuration.
  */
 Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configuration)
 {

@@ -42,7 +42,8 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
 
 /*
  * Returns the initial membership of a cluster whose --cluster list is THREE. If `registered` is
- * true, the membership includes the data ids.
+ * true, the membership includes each member's data id, which identifies the member's data
+ * directory.
  */
 static struct ms_conf_state three(const struct admission *initial_member, bool registered)
 {
@@ -367,8 +368,8 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * If the removed member's connection were accepted, it would never be revalidated, and the member
- * would wait forever.
+ * The connection of a member that was removed while offline must be rejected. An accepted
+ * connection would never be validated again, so the member would wait forever.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -469,7 +470,7 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     struct admission c;
     struct ms_conf_state conf;
 
-    init_member(&a, 1, true, 7); /* Node `a` has not applied the later changes. */
+    init_member(&a, 1, true, 7); /* Node `a` has not applied the later membership changes. */
     init_member(&b, 2, true, 7);
     conf = three(&b, true);
     conf.members[2].data_id = 0;
@@ -511,8 +512,8 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
     /*
-     * The remembered data id survives an unrelated membership change. It is forgotten if the member
-     * is removed and added again.
+     * The data id (data directory identifier) that is remembered for a member survives an unrelated
+     * membership change. The id is forgotten if the member is removed and added again.
      */
     conf = three(&a, false);
     conf.members[1].data_id = data_of(2);

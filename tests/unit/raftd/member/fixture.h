@@ -1,8 +1,9 @@
 /*
  * Test fixture: a member service on each of three nodes, with a simulated log and network.
  *
- * There is at most one leader, which all nodes know. Its proposals go into a single shared log. The
- * test decides when each node applies the log and when control messages are delivered.
+ * There is at most one leader, and all nodes know which node that is. The leader's proposals go
+ * into a single shared log. The test decides when each node applies the log and when control
+ * messages are delivered.
  */
 #ifndef METASTORE_TESTS_UNIT_RAFTD_MEMBER_FIXTURE_H
 #define METASTORE_TESTS_UNIT_RAFTD_MEMBER_FIXTURE_H
@@ -24,7 +25,7 @@ struct entry {
     raft_term term;
     struct raft_change change;
     struct member_context context;
-    /* If the test sets this reason, the membership change has no effect. */
+    /* If the test sets this rejection reason, the membership change in this entry has no effect. */
     const char *reject_reason;
 };
 
@@ -45,7 +46,7 @@ struct node {
     struct ms_conf_state conf;
     raft_index applied;
     size_t responses;
-    struct ms_member_response response; /* The latest response. */
+    struct ms_member_response response; /* The latest response to a membership request. */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
@@ -104,7 +105,10 @@ static inline const struct ms_conf_state *fixture_membership(void *ctx)
     return &node->conf;
 }
 
-/* Reports every leader as established. */
+/*
+ * Always reports that the node has been the leader long enough for an inactive voter to be
+ * considered down.
+ */
 static inline bool fixture_is_established(void *ctx)
 {
     (void)ctx;
@@ -119,7 +123,10 @@ static inline bool fixture_is_connected(void *ctx, node_id peer)
     return peer > NODES || !node->world->unreachable[peer];
 }
 
-/* Returns a fixed data id for each simulated node, and 0 for any other id. */
+/*
+ * Returns a fixed data id (data directory identifier) for each simulated node, and 0 for any other
+ * node id.
+ */
 static inline uint64_t fixture_data_id(void *ctx, node_id peer)
 {
     (void)ctx;
@@ -202,8 +209,8 @@ static inline struct node *world_node(struct world *world, node_id id)
 }
 
 /*
- * Creates three voters with node 1 as leader. If registered is true, the membership includes their
- * data ids.
+ * Creates three voters with node 1 as leader. If `registered` is true, the membership includes the
+ * ids of their data directories.
  */
 static inline void world_init(struct world *world, bool registered)
 {
@@ -367,7 +374,7 @@ static inline void world_elect(struct world *world, node_id leader)
     world->log[world->log_count++] = (struct entry){.term = world->term};
 }
 
-/* Submits a request to a node as if it came from an apid. */
+/* Submits a membership request to a node as if the request came from an apid. */
 static inline void world_submit(struct world *world, node_id at, enum ms_member_operation operation,
                                 node_id id, const char *url)
 {

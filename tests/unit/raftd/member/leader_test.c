@@ -48,7 +48,8 @@ Test(member_leader, transfer_that_fails_is_rejected)
     world_submit(&world, 1, MS_MEMBER_TRANSFER, 2, "");
     world_run_all(&world);
     world_expect_none(&world, 1);
-    world.transferee = 0; /* The core abandons the transfer after an election timeout. */
+    /* The Raft core abandons a leadership transfer after an election timeout. */
+    world.transferee = 0;
     world_pass_ms(&world, ELECTION_MS);
     world_expect(&world, 1, MS_MEMBER_NOT_READY);
 

@@ -167,8 +167,8 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
 }
 
 /*
- * A new leader may not have received a message from every member yet, so it rejects the change with
- * a temporary error.
+ * A new leader may not have received a message from every member yet, so it rejects a membership
+ * change with a temporary error.
  */
 Test(member_rules, new_leader_returns_busy_for_unreachable_members)
 {

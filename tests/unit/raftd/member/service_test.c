@@ -124,7 +124,7 @@ Test(member_service, change_that_stays_busy_is_rejected_at_the_deadline)
     struct world world;
 
     world_init(&world, true);
-    world.log_count = 1; /* Simulate a change that stays pending forever. */
+    world.log_count = 1; /* Simulate a membership change that stays pending forever. */
     world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     for (uint64_t ms = 0; ms <= DEADLINE_MS; ms += 100) {
         world_pass_ms(&world, 100);
@@ -160,16 +160,17 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
     world_init(&world, true);
     world_submit(&world, 2, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024");
     world_run_all(&world);
-    world.control_count = 0; /* Drop the request. */
+    world.control_count = 0; /* Drop the membership request on its way to the leader. */
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.control_count, 1);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
-    world_pass_ms(&world, ELECTION_MS); /* The request is retried while the change is pending. */
+    /* The membership request is retried while its change is still pending. */
+    world_pass_ms(&world, ELECTION_MS);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
     world_apply(&world, 1);
-    /* The request is retried after the leader has applied the change. */
+    /* The membership request is retried after the leader has applied its change. */
     world_pass_ms(&world, ELECTION_MS);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
@@ -186,7 +187,7 @@ Test(member_service, response_to_earlier_attempt_is_ignored)
     struct control late;
 
     world_init(&world, true);
-    world.log_count = 1; /* A pending change makes the leader return MS_MEMBER_BUSY. */
+    world.log_count = 1; /* A pending membership change makes the leader return MS_MEMBER_BUSY. */
     world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
     world_run_all(&world);
     world_deliver(&world);
@@ -212,7 +213,7 @@ Test(member_service, request_is_retried_only_after_proposal_is_known_lost)
     world_run_all(&world);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 3), 1);
-    world.log_count = 0; /* Only the failed leader had the entry. */
+    world.log_count = 0; /* Discard the log entry, because only the failed leader had it. */
     memset(&world.log, 0, sizeof(world.log));
     world_elect(&world, 3);
     world_pass_ms(&world, 100);

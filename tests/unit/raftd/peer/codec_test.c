@@ -146,8 +146,9 @@ Test(peer_codec, messages_round_trip)
         uint8_t *bytes = encode(&message, &len_bytes);
 
         /*
-         * Decode twice. The first pass copies the data from a temporary buffer. The second pass
-         * references the data in a frame that it owns.
+         * Decode the message twice. The first pass copies the entry data out of a temporary buffer.
+         * In the second pass, the decoded message references the data in a frame buffer that the
+         * message owns.
          */
         cr_assert_eq(peer_codec_get_message(&heap, bytes, len_bytes, NULL, FROM, TO, &copied),
                      MS_OK);

@@ -1,6 +1,6 @@
 /*
- * Tests which commit index updates the coalescer delays, for how long, and which messages supersede
- * them.
+ * Tests which commit index updates the coalescer delays, how long it delays them, and which
+ * messages supersede a delayed update.
  */
 #include "raftd/peer/commit_coalescer.h"
 
@@ -51,8 +51,8 @@ static void expect_held(struct raft_message message)
 }
 
 /*
- * Asserts that the message is not delayed. Returns the commit index of the delayed update that is
- * sent before the message, or 0 if there is none.
+ * Asserts that the coalescer does not delay the message. If a delayed commit index update is sent
+ * ahead of the message, returns that commit index. Otherwise returns 0.
  */
 static raft_index expect_sent(struct raft_message message)
 {
@@ -147,7 +147,10 @@ Test(commit_coalescer, followers_are_independent)
     cr_assert_not(commit_coalescer_next(&coalescer, start, true, &out));
 }
 
-/* A follower that proposed an entry has a client waiting for the commit. */
+/*
+ * A follower that proposed an entry has a client waiting for the entry to commit, so its commit
+ * index update is not delayed.
+ */
 Test(commit_coalescer, proposing_follower_is_updated_immediately)
 {
     commit_coalescer_expedite(&coalescer, 2, 11);

@@ -79,7 +79,7 @@ Test(peer_dial, loopback_addresses_are_recognized)
 }
 
 struct attempt {
-    struct peer_dial dial; /* Must be the first member. */
+    struct peer_dial dial; /* This field must be the first member of the struct. */
     unsigned done_calls;
     int status;
 };

@@ -38,13 +38,20 @@ struct fixture_node {
     raft_index conf_index;
     struct peers_options options;
     struct peers_events events;
-    enum peers_rejection admission[FIXTURE_IDS]; /* Admission decision for each peer id. */
+    /*
+     * For each peer id, whether this node accepts that peer's connection, or why it rejects the
+     * connection.
+     */
+    enum peers_rejection admission[FIXTURE_IDS];
     /* The following fields record the events received. */
     unsigned connected[FIXTURE_IDS];
     unsigned disconnected[FIXTURE_IDS];
     unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
-    /* Counts, for each peer, the hello validations that were the first on their connection. */
+    /*
+     * For each peer, the number of hello validations that were the first validation on their
+     * connection.
+     */
     unsigned validated_new[FIXTURE_IDS];
     struct peers_hello theirs[FIXTURE_IDS];
     unsigned rejections;
@@ -81,7 +88,10 @@ static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
     out->conf_index = node->conf_index;
 }
 
-/* Records a peer's hello and returns the admission decision configured for that peer. */
+/*
+ * Records a peer's hello message, and returns the decision to accept or reject that the test
+ * configured for that peer.
+ */
 static inline enum peers_rejection fixture_validate(void *ctx, const struct peers_hello *theirs,
                                                     char *text, size_t text_bytes)
 {

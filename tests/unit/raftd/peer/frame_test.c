@@ -86,7 +86,7 @@ Test(peer_frame, frames_come_out_of_chunks_of_any_size)
             uint8_t *direct = peer_frame_read_buffer(&reader, &direct_bytes);
             size_t max_bytes = test_random_below(&random, sizeof(chunk)) + 1;
 
-            if (direct != NULL) { /* Write directly into the frame buffer. */
+            if (direct != NULL) { /* Write the input directly into the frame reader's own buffer. */
                 size_t got = peer_queue_take(&queue, direct,
                                              max_bytes < direct_bytes ? max_bytes : direct_bytes);
 

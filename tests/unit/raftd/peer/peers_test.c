@@ -161,8 +161,8 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 }
 
 /*
- * A node is reported as down only if "connection refused" occurs at the URL that last worked.
- * Initially, that is the primary URL.
+ * A node is reported as down only if a connection attempt gets ECONNREFUSED at the URL that last
+ * worked. Initially, the primary URL counts as the URL that last worked.
  */
 Test(peers, member_is_reached_at_its_fallback_url)
 {
@@ -237,20 +237,21 @@ Test(peers, unresponsive_peer_is_neither_connected_nor_reported_down)
     member = (struct peers_member){.id = 2};
     (void)snprintf(member.url, sizeof(member.url), "http://localhost:%u/", port);
     cr_assert_eq(peers_set_members(one->peers, &member, 1, &err), MS_OK, "%s", err.text);
-    network_run_ms(network, 1500); /* Long enough for a handshake timeout and a second attempt. */
+    /* Wait long enough for a handshake timeout and a second connection attempt. */
+    network_run_ms(network, 1500);
     cr_assert_eq(one->connected[2], 0);
     cr_assert_eq(one->node_down[2], 0, "an unresponsive peer must not be reported as down");
     network_destroy(network);
     (void)close(fd);
 }
 
-/* A pause of the local process must not time out its peers. */
+/* If the local process is paused, its connections to peers must not time out when it resumes. */
 Test(peers, local_pause_does_not_time_out_peers)
 {
     struct network *network = network_create(true, 2);
 
     network_run_ms(network, 50);
-    (void)usleep(2500 * 1000); /* Longer than the idle timeout. */
+    (void)usleep(2500 * 1000); /* Pause for longer than the connections' idle timeout. */
     network_run_ms(network, 300);
     cr_assert_eq(network_node(network, 1)->disconnected[2], 0);
     cr_assert_eq(network_node(network, 2)->disconnected[1], 0);
@@ -453,7 +454,10 @@ Test(peers, another_member_at_the_address_is_rejected)
     network_destroy(network);
 }
 
-/* Creates a network in which the fixture's third node is a copy of member 2. */
+/*
+ * Creates a network in which the fixture's third node is a copy of member 2 and uses the same
+ * member id.
+ */
 static struct network *create_with_copy(void)
 {
     struct network *network = network_create(false, 2);
@@ -484,7 +488,7 @@ Test(peers, copy_of_a_live_member_is_rejected)
     network_destroy(network);
 }
 
-/* Duplicate detection also applies to outgoing connections. */
+/* A copy of a live member is detected on outgoing connections too. */
 Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {
     struct network *network = create_with_copy();

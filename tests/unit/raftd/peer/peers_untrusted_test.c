@@ -335,7 +335,8 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
 }
 
 /*
- * The newer connection wins, because the older connection may be left over from before a restart.
+ * A peer's newer connection replaces its older connection, because the older connection may be left
+ * over from before a restart.
  */
 Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 {

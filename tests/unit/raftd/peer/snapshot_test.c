@@ -11,7 +11,8 @@
 #define INDEX 42
 
 /*
- * One end of a transfer: a raftd and its fake storaged. The snapshot bytes survive a raftd restart.
+ * One end of a snapshot transfer: a raftd and its fake storaged. The snapshot bytes survive a raftd
+ * restart.
  */
 struct end {
     struct fixture_node *node;
@@ -19,19 +20,24 @@ struct end {
     struct snapshot_exchange *exchange; /* NULL while raftd is down. */
     uint8_t *bytes;
     uint64_t size_bytes;
-    uint64_t have_bytes; /* Receiver: bytes that storaged has written. */
-    /* Receiver: offset of the first chunk, or UINT64_MAX if no chunk arrived. */
+    /* On the receiving end, the number of snapshot bytes that storaged has written. */
+    uint64_t have_bytes;
+    /*
+     * On the receiving end, the offset of the first chunk that arrived, or UINT64_MAX if no chunk
+     * arrived.
+     */
     uint64_t first_offset;
-    uint64_t transfer;    /* Receiver: the transfer id used with storaged. */
-    bool hold;            /* Receiver: if true, storaged does not report its progress. */
-    int store_status;     /* Receiver: the status that storaged returns. */
+    /* On the receiving end, the transfer id that is used in messages to and from storaged. */
+    uint64_t transfer;
+    bool hold;            /* If true, the receiving end's storaged does not report its progress. */
+    int store_status;     /* The status that the receiving end's storaged returns. */
     bool request_pending; /* True if a request to storaged is pending. */
     enum ms_ipc_type type;
     _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
     raft_index stepped; /* Index of the snapshot passed to the Raft core. */
-    unsigned delivered; /* Sender: number of successful transfers. */
-    unsigned failed;    /* Sender: number of failed transfers. */
+    unsigned delivered; /* On the sending end, the number of successful transfers. */
+    unsigned failed;    /* On the sending end, the number of failed transfers. */
     unsigned lost;      /* Number of connections lost during a transfer. */
     int status;         /* Status with which the last transfer ended. */
     peers_transfer peers_transfer_id;
@@ -42,8 +48,8 @@ static struct end ends[FIXTURE_NODES + 1]; /* Indexed by node id. */
 /* ---- storaged ---- */
 
 /*
- * Accepts one request at a time, and simulates a full ring until that request has been responded
- * to.
+ * Accepts one request to storaged at a time. Simulates a full IPC ring until the fake storaged has
+ * responded to that request.
  */
 static int to_storaged(void *ctx, enum ms_ipc_type type, const void *body, size_t body_bytes,
                        const void *payload, size_t payload_bytes)

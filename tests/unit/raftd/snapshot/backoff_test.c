@@ -85,7 +85,7 @@ Test(snapshot_backoff, logging_is_rate_limited_per_member)
               "each member has its own rate limit");
 }
 
-/* Over time, a cluster can have more distinct members than there are slots. */
+/* Over time, a cluster can have more distinct members than the backoff table has slots. */
 Test(snapshot_backoff, slot_with_oldest_failure_is_reused)
 {
     struct snapshot_backoff backoff = {0};

@@ -1,5 +1,6 @@
 /*
- * Test fixture: a snapshot exchange for which the test acts as storaged and as the peers.
+ * Test fixture for struct snapshot_exchange, the part of raftd that sends and receives snapshots.
+ * The test acts as storaged and as the peers.
  *
  * Everything that the exchange sends is recorded for the test to inspect. The exchange runs only in
  * world_pump. Each test file has one static struct world, because the struct is large.
@@ -62,8 +63,8 @@ struct world {
     struct transfer transfers[16];
     int send_status;
     /*
-     * Transfer results reported to the core, per peer. Element 0 counts successes and element 1
-     * counts failures.
+     * Snapshot transfer results reported to the Raft core, per peer. Element 0 counts successes and
+     * element 1 counts failures.
      */
     size_t reports[PEERS + 1][2];
     int step_status;
@@ -155,7 +156,7 @@ static inline int fixture_to_storaged(void *ctx, enum ms_ipc_type type, const vo
     return MS_OK;
 }
 
-/* Counts a transfer result reported to the core. */
+/* Counts a snapshot transfer result that is reported to the Raft core. */
 static inline void fixture_report(void *ctx, node_id peer, bool failed)
 {
     struct world *world = ctx;
@@ -163,7 +164,7 @@ static inline void fixture_report(void *ctx, node_id peer, bool failed)
     world->reports[peer][failed]++;
 }
 
-/* Records a MsgSnap that is passed to the core, or fails with world->step_status. */
+/* Records a MsgSnap that is passed to the Raft core, or fails with world->step_status. */
 static inline int fixture_step(void *ctx, const struct raft_message *message)
 {
     struct world *world = ctx;
@@ -175,7 +176,7 @@ static inline int fixture_step(void *ctx, const struct raft_message *message)
     return world->step_status;
 }
 
-/* Returns the core status that the test has set. */
+/* Returns the Raft core status that the test has set. */
 static inline void fixture_basic_status(void *ctx, struct raft_basic_status *out)
 {
     const struct world *world = ctx;
@@ -230,7 +231,7 @@ static inline void world_init(struct world *world)
     world_init_limited(world, 0);
 }
 
-/* Lets the exchange send its pending messages to storaged. */
+/* Lets the snapshot exchange send its pending messages to storaged. */
 static inline void world_pump(struct world *world)
 {
     cr_assert_eq(snapshot_exchange_pump(world->exchange, world->now), MS_OK);
@@ -282,7 +283,7 @@ static inline int world_from_storaged(struct world *world, enum ms_ipc_type type
     return rc;
 }
 
-/* Destroys the exchange. */
+/* Destroys the fixture's snapshot exchange. */
 static inline void world_fini(struct world *world)
 {
     snapshot_exchange_destroy(world->exchange);

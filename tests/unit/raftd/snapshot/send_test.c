@@ -16,7 +16,7 @@ static int opened(struct world *world, uint64_t session, raft_index index, int s
     return world_from_storaged(world, MS_IPC_SNAP_OPENED, &body, sizeof(body), conf, len);
 }
 
-/* Opens a session for the snapshot at index and returns the snapshot. */
+/* Opens a read session with storaged for the snapshot at `index`, and returns the snapshot. */
 static struct raft_snapshot *open_snapshot(struct world *world, raft_index index)
 {
     struct raft_snapshot *snapshot = NULL;
@@ -149,8 +149,8 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
 
     /*
-     * The session must stay open while the peer installs the snapshot, so that the log after it is
-     * retained.
+     * The read session with storaged must stay open while the peer installs the snapshot, so that
+     * the log entries after the snapshot are retained.
      */
     tick_ms(&world, 10000);
     cr_assert_eq(world.sent_count, 0);
@@ -249,7 +249,10 @@ Test(snapshot_send, transfers_share_the_rate_limit)
     accept_from(&world, to_2, 0);
     accept_from(&world, to_3, 0);
     took_ms = send_both_ms(&world, to_2, to_3);
-    /* The initial burst and the last chunks are sent without waiting. */
+    /*
+     * The rate limit does not delay the initial burst or the last chunks, so the transfer may
+     * finish slightly early.
+     */
     cr_assert_geq(took_ms, full_ms - 150);
     cr_assert_leq(took_ms, full_ms);
     cr_assert_geq(world.transfers[to_2].written + MS_SNAP_CHUNK_BYTES, FILE_BYTES);
@@ -434,8 +437,8 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
 }
 
 /*
- * The core resends the snapshot as soon as a failure is reported, so each failure report is delayed
- * longer than the previous report.
+ * The Raft core resends a snapshot as soon as a failure is reported. To back off, the snapshot
+ * exchange delays each failure report longer than the previous report.
  */
 Test(snapshot_send, repeated_rejections_back_off)
 {

@@ -1,5 +1,6 @@
 /*
- * Tests configuration changes and snapshots in the apply stream. The node tests cover the rest.
+ * Tests configuration changes and snapshots in the stream of messages that raftd sends to storaged
+ * for applying. The raftd node tests cover the rest of the apply client.
  */
 #include "raftd/storage/apply_client.h"
 
@@ -248,8 +249,8 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
 }
 
 /*
- * The core already has the snapshot's configuration. Passing an older change to the core would undo
- * that configuration.
+ * The Raft core already has the snapshot's configuration. Passing an older configuration change to
+ * the core would undo that configuration.
  */
 Test(apply_client, change_that_is_part_of_a_snapshot_does_not_reach_the_core)
 {
@@ -257,7 +258,8 @@ Test(apply_client, change_that_is_part_of_a_snapshot_does_not_reach_the_core)
 
     init(&f, true);
     connect(&f, 0);
-    f.client.conf_seen = 0; /* Pretend that the stream has not reached the change yet. */
+    /* Pretend that the apply client has not reached the configuration change yet. */
+    f.client.conf_seen = 0;
     f.changes = 0;
     replace(&f);
     expect_snapshot(&f);
@@ -272,7 +274,8 @@ Test(apply_client, superseded_entry_is_sent_after_its_apply_conf)
     init(&f, true);
     expect_entries(&f, 1, 2);
     apply_client_conf_durable(&f.client, 3);
-    f.client.conf_sent = 3; /* Pretend that the ring was full right after APPLY_CONF. */
+    /* Pretend that the IPC ring became full right after APPLY_CONF was sent. */
+    f.client.conf_sent = 3;
     replace(&f);
     expect_entries(&f, 3, 3);
     expect_snapshot(&f);

@@ -78,7 +78,9 @@ Test(entry_store, empty_store_has_term_zero_before_the_first_entry)
     entry_store_fini(&store);
 }
 
-/* Raft 5.3: a conflict discards the entry and all that follow it. */
+/*
+ * A conflicting append discards the existing entry at that index and all later entries (Raft 5.3).
+ */
 Test(entry_store, append_discards_what_it_replaces)
 {
     struct entry_store store;
@@ -173,7 +175,7 @@ Test(entry_store, size_limit_returns_at_least_one_entry)
     raft_slice_release(&slice);
     cr_assert_eq(entry_store_entries(&store, 3, 9, 0, &slice), MS_OK);
     cr_assert_eq(slice.count, 1);
-    /* The slice holds its own references, so it outlives the store. */
+    /* The slice holds its own references to the entries' data, so it outlives the entry store. */
     entry_store_fini(&store);
     cr_assert_eq(((const uint8_t *)slice.entries[0].data)[0], 1);
     raft_slice_release(&slice);

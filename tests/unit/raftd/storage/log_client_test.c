@@ -211,8 +211,8 @@ Test(log_client, partly_sent_long_entry_is_resent_in_full)
 }
 
 /*
- * The commit index on disk must not exceed the last entry's index, no matter after which record the
- * power fails.
+ * The commit index on disk must never exceed the index of the last entry on disk, even if the power
+ * fails between any two log records.
  */
 Test(log_client, commit_index_never_exceeds_last_entry_of_record)
 {
@@ -339,7 +339,8 @@ Test(log_client, pending_time_is_age_of_oldest_item)
     cr_assert_eq(log_client_pending_ms(&f.client, later), 0);
     append(&f, 4, 4, 1, 0); /* The write is queued at time 0. */
     cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
-    log_client_close(&f.client); /* Closing the link does not acknowledge the write. */
+    /* Closing the link to storaged must not cause the pending write to count as acknowledged. */
+    log_client_close(&f.client);
     cr_assert_eq(log_client_pending_ms(&f.client, later), 5000);
     connect(&f, log_at(4, 1, 1));
     cr_assert_eq(log_client_pump(&f.client), MS_OK);

@@ -194,7 +194,10 @@ Test(api_reads, a_key_is_read_at_any_revision)
     world_fini(&world);
 }
 
-/* A value can be larger than the ring if it was written under a higher request size limit. */
+/*
+ * A value can be larger than the IPC ring if it was written while the request size limit was
+ * higher.
+ */
 Test(api_reads, a_value_larger_than_the_ring_is_sent_in_parts)
 {
     static uint8_t value[3 * LINK_FIXTURE_RING];
@@ -242,7 +245,7 @@ Test(api_reads, deferred_requests_do_not_block_other_requests)
     expect_value(&world, 1, MS_OK, "three");
     cr_assert_eq(world.deferred.count, 0);
     cr_assert_eq(world.deferred.bytes, 0);
-    /* The emptied queue accepts new requests. */
+    /* The queue of deferred requests is empty again, so it accepts new requests. */
     cr_assert_eq(request_get(&world, 4, 4, "/k"), MS_OK);
     cr_assert_eq(world.deferred.count, 1);
     world_fini(&world);
@@ -321,7 +324,10 @@ static int request_op(struct world *world, uint64_t request, raft_index index,
                         ms_op_encoded_bytes(op));
 }
 
-/* Receives the pending result parts. Returns true once the body is complete. */
+/*
+ * Receives the parts of a result that are waiting on the link. Returns true once the result's body
+ * is complete.
+ */
 static bool take_parts(struct world *world, uint64_t request, struct ms_result_writer *body)
 {
     struct ms_store_result header;
@@ -500,8 +506,8 @@ Test(api_reads, pages_make_up_the_whole_listing)
 }
 
 /*
- * Deleted keys count toward the work limit of a read step, so scanning them cannot delay the
- * applying of entries.
+ * A long read is executed in steps that each examine a limited number of keys. Deleted keys count
+ * toward that limit, so scanning them cannot delay the applying of entries.
  */
 Test(api_reads, a_step_examines_a_limited_number_of_keys)
 {

@@ -20,7 +20,10 @@ static struct apply_result apply_alarm(struct machine *m, enum ms_alarm_action a
     return result;
 }
 
-/* Applies an alarm command and compares its result, formatted as "member:kind " per alarm. */
+/*
+ * Applies an alarm command and compares its result with the expected text, which has "member:kind "
+ * for each alarm.
+ */
 static void expect_alarms(struct machine *m, enum ms_alarm_action action, struct ms_alarm alarm,
                           const char *wanted)
 {
@@ -91,7 +94,8 @@ static void run_no_space(struct machine *m)
     for (size_t i = 0; i < 2; i++) {
         EXPECT(m, "code 22", PUT("a", "2"));
         EXPECT_TXN(m, "code 22", RANGE("a", ""), PUT("a", "2"));
-        EXPECT_TXN(m, "code 22", DELETE("a", "b"), PUT("x", "2")); /* a range command */
+        /* A transaction that modifies a range of keys is rejected too. */
+        EXPECT_TXN(m, "code 22", DELETE("a", "b"), PUT("x", "2"));
         EXPECT_TXN(m, "txn 3 yes {range 3 n=1 a=1@2/2/1}", RANGE("a", ""));
         cr_assert_eq(
             CODE_OF(m, .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"a", .key_bytes = 1),

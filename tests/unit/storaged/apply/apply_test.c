@@ -206,7 +206,10 @@ Test(apply, duplicate_operations_are_applied_once)
         expect_result(again, MS_RESULT_OK, 2);
         cr_assert(again.duplicate);
         cr_assert_eq(again.id.seq, put.id.seq);
-        /* The put would succeed now, but the stored result is returned. */
+        /*
+         * The put would succeed if it were executed now, but it is a duplicate, so its original
+         * result is returned.
+         */
         expect_result(fixture_apply(m.engine, m.apply, &failed), MS_RESULT_CONDITION_FAILED, 2);
         expect_absent(&m, "k");
         apply_counters(m.apply, &counters);

@@ -1,5 +1,6 @@
 /*
- * Tests that reported ages never exceed the true age and are close to it.
+ * Tests that the ages reported by the apply_times module never exceed the true ages and are close
+ * to them.
  */
 #include "storaged/apply/apply_times.h"
 

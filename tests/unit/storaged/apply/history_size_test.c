@@ -24,7 +24,10 @@ Test(history_size, buckets_add_up_and_are_dropped_by_revision)
     cr_assert_eq(history_size_compaction_target(&history_size, 3 * HISTORY_SIZE_BUCKET_BYTES), 7);
 }
 
-/* With any amount of history, the buckets stay few, sorted and reasonably even in size. */
+/*
+ * With any amount of history, the buckets that track the history size stay few, sorted and
+ * reasonably even in size.
+ */
 Test(history_size, buckets_are_merged_when_the_array_is_full)
 {
     const uint64_t changes = 100000;
@@ -65,7 +68,10 @@ static void command(struct engine *engine, struct apply *apply, enum ms_command_
     cr_assert_eq(fixture_apply(engine, apply, &command).code, MS_RESULT_OK);
 }
 
-/* Only overwritten and deleted versions count as history, and compaction subtracts them. */
+/*
+ * Only overwritten and deleted versions count toward the history size. Compaction subtracts the
+ * versions that it removes.
+ */
 Test(history_size, tracks_changes_and_survives_a_restart)
 {
     struct engine *engine = NULL;
@@ -99,7 +105,8 @@ Test(history_size, tracks_changes_and_survives_a_restart)
 }
 
 /*
- * A snapshot can contain arbitrary records. Unexpected records must not overflow the bucket array.
+ * A snapshot can contain arbitrary metadata records. Unexpected records must not overflow the array
+ * of history size buckets.
  */
 Test(history_size, record_with_an_unknown_name_is_rejected)
 {

@@ -55,7 +55,7 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* Asserts the lease's keys, in attachment order. */
+/* Asserts which keys are attached to the lease, in the order in which they were attached. */
 static void expect_keys(struct machine *m, uint64_t id, const char *keys)
 {
     const struct ms_history_pos from = {0};
@@ -194,8 +194,8 @@ static void run_key_owned(struct machine *m)
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = ids[0]}, 60);
 
     /*
-     * The lease ends when it is replaced, when the key is overwritten or deleted, and when it
-     * expires.
+     * A lease that is owned by a key ends when another lease replaces it, when the key is
+     * overwritten or deleted, or when the lease expires.
      */
     EXPECT(m, "put 5", PUT_WITH("k", "4", MS_OP_OWN_LEASE, 30));
     cr_assert_null(lease_of(m, ids[0]));
@@ -224,7 +224,7 @@ Test(apply_lease, a_key_owned_lease_ends_with_its_key)
 
 /*
  * An expiry command takes effect only if it names the log index of the lease's latest renewal. A
- * renewal that is applied first therefore keeps the lease alive.
+ * renewal that is applied before the expiry command therefore keeps the lease alive.
  */
 static void run_expire(struct machine *m)
 {

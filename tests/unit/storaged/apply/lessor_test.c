@@ -140,7 +140,7 @@ Test(lessor, long_leases_are_checkpointed)
     cr_assert(!due[0].expired);
     cr_assert_eq(due[0].remaining_s, 700);
     cr_assert_eq(due[0].renewal_index, 5);
-    /* Applying the checkpoint does not change the leader's timer. */
+    /* Applying the lease checkpoint does not change the leader's timer for the lease. */
     lease.remaining_s = 700;
     update(lessor, lease, interval_ms + 5000);
     expect_remaining(lessor, interval_ms + 5000, 1, 695000);
@@ -168,8 +168,8 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * The state machine ignores checkpoints above the TTL, so a checkpoint must not include the extra
- * time that a new leader grants.
+ * The state machine ignores a lease checkpoint whose remaining time exceeds the TTL. A checkpoint
+ * must therefore not include the extra time that a new leader grants.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {

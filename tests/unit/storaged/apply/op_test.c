@@ -274,7 +274,10 @@ Test(apply_op, a_duplicate_operation_returns_the_original_result)
     for_each_engine(run_repeated);
 }
 
-/* An operation and its duplicate are in the same batch, together with other operations. */
+/*
+ * An operation and its duplicate are applied in the same batch of entries, together with other
+ * operations.
+ */
 static void run_repeated_in_a_batch(struct machine *m)
 {
     const struct ms_op ops[] = {PUT_WITH("a", "2", MS_OP_PREV_KV, 0), RANGE("a", "")};
@@ -313,7 +316,8 @@ Test(apply_op, duplicates_within_a_batch_are_detected)
 }
 
 /*
- * A result that is too large to store is recomputed from history until that history is compacted.
+ * If an operation's result is too large to store for deduplication, the result for a duplicate is
+ * recomputed from the key history. This works until that history is compacted.
  */
 static void run_long_results(struct machine *m)
 {
@@ -355,7 +359,7 @@ static void run_long_results(struct machine *m)
     machine_reopen(m);
     expect_again(m, &op, 50, &first, body);
     expect_again(m, &read_only, 51, &second, second_body);
-    /* apply_next_result() skips results whose body is not stored. */
+    /* apply_next_result() skips a result if its body (the encoded response data) was not stored. */
     cr_assert_eq(apply_next_result(m->apply, CLIENT_ID, 50, &first, NULL), MS_OK);
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,
@@ -398,7 +402,10 @@ Test(apply_op, too_large_results_are_rejected)
     for_each_engine(run_too_large);
 }
 
-/* apply_entries() bounds the memory for results by leaving later entries to the next call. */
+/*
+ * apply_entries() limits the memory used for results by stopping early and leaving the remaining
+ * entries to its next call.
+ */
 static void run_large_results(struct machine *m)
 {
     static uint8_t value[APPLY_BODIES_BYTES / 3];
@@ -441,7 +448,7 @@ Test(apply_op, results_are_bounded_in_memory)
     for_each_engine(run_large_results);
 }
 
-/* Deletes a range whose keys do not fit in the key buffer at once. */
+/* Deletes a range whose keys do not all fit in the state machine's key buffer at once. */
 static void run_many_deleted(struct machine *m)
 {
     static struct apply_entry entries[1000];
@@ -488,8 +495,8 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
  * longer full. The delete must fit in the reserved space.
  *
  * With long keys and short values, the tombstones are about as large as the keys were, so
- * compaction removes the tombstones too. Returns the status of reading the delete's events, which
- * is MS_ECOMPACTED in that case.
+ * compaction removes the tombstones too. Returns the status of reading the delete's watch events.
+ * The status is MS_ECOMPACTED if the tombstones were removed.
  */
 static int empty_full_store(size_t key_bytes)
 {

@@ -1,5 +1,5 @@
 /*
- * Tests the revision bump after a restore.
+ * Tests the revision bump, which makes the store's revision jump ahead after a restore.
  */
 #include "storaged/apply/revision_bump.h"
 
@@ -93,8 +93,8 @@ Test(revision_bump, later_restores_begin_with_later_revisions)
     cr_assert_gt(first, 5);
     cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
     /*
-     * If the clock was set back since an earlier restore, the new term is still well above the term
-     * of that restore.
+     * Even if the clock was set back since an earlier restore, the restored cluster's first term is
+     * well above the first term of that earlier restore.
      */
     cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);

@@ -1,5 +1,6 @@
 /*
- * Tests the session table, mostly on a fake engine that stores only metadata records.
+ * Tests the session table, which stores each client's operation results for deduplication. Most
+ * tests use a fake engine that stores only metadata records.
  */
 #include "storaged/apply/sessions.h"
 #include "tests/unit/storaged/engine_fixture.h"
@@ -105,7 +106,10 @@ static void fake_engine_fini(struct fake *fake)
     free(fake->records);
 }
 
-/* Flushes the table and replaces it with a new table loaded from the records. */
+/*
+ * Writes the session table to the fake engine's records, and replaces the table with a new one that
+ * is loaded from those records.
+ */
 static void reload(struct sessions **sessions, struct fake *fake)
 {
     MUST(sessions_flush(*sessions, &fake->base, err));
@@ -115,8 +119,8 @@ static void reload(struct sessions **sessions, struct fake *fake)
 }
 
 /*
- * Generates the result body for a sequence number and returns its length. Every fifth operation has
- * a body.
+ * Generates the result body (the encoded response data) for a sequence number, and returns its
+ * length. Every fifth operation has a body.
  */
 static size_t body_of(uint64_t seq, uint8_t dst[512])
 {
@@ -142,8 +146,8 @@ static void record_entry(struct sessions *sessions, struct fake *fake, struct se
 }
 
 /*
- * Records an operation without a body. No engine is needed, because nothing is written before the
- * flush.
+ * Records an operation whose result has no response data. No engine is needed, because nothing is
+ * written until the session table is flushed.
  */
 static void record(struct sessions *sessions, uint64_t client_id, uint64_t seq, uint64_t ack_seq,
                    raft_index index)
@@ -187,7 +191,8 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
         expect(sessions, 6, 1, SESSIONS_NEW);
         reload(&sessions, &fake);
     }
-    cr_assert_eq(fake.count, 4); /* 200 outcomes at SESSIONS_CHUNK per record */
+    /* 200 outcomes are stored, with SESSIONS_CHUNK outcomes in each metadata record. */
+    cr_assert_eq(fake.count, 4);
     record(sessions, 5, 201, 150, 201);
     for (int round = 0; round < 2; round++) {
         expect(sessions, 5, 149, SESSIONS_FORGOTTEN);
@@ -199,7 +204,10 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
     fake_engine_fini(&fake);
 }
 
-/* The acknowledgment is capped at the operation's own sequence number, so its outcome is kept. */
+/*
+ * The acknowledgment that an operation carries is capped at the operation's own sequence number, so
+ * the operation's outcome is kept.
+ */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {
     struct sessions *sessions = NULL;
@@ -212,8 +220,8 @@ Test(sessions, an_operation_cannot_acknowledge_itself)
 }
 
 /*
- * A session stays bounded if its client never acknowledges, or jumps to the highest sequence
- * number.
+ * A session's size stays bounded even if its client never acknowledges results or jumps to the
+ * highest sequence number.
  */
 Test(sessions, outcomes_per_client_are_limited)
 {
@@ -272,7 +280,10 @@ Test(sessions, the_number_of_clients_is_limited)
     fake_engine_fini(&fake);
 }
 
-/* A table that is reloaded often must behave exactly like a table that stays in memory. */
+/*
+ * A session table that is often reloaded from its records must behave exactly like a table that
+ * stays in memory.
+ */
 Test(sessions, reloading_preserves_the_table)
 {
     struct fixture_random random = fixture_random_init("reloading_preserves_the_table");
@@ -351,7 +362,10 @@ Test(sessions, corrupt_records_are_rejected)
     fake.records[0].value_bytes--;
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value_bytes++;
-    /* The acknowledged sequence number is far beyond the stored chunk of outcomes. */
+    /*
+     * Corrupt the record so that the acknowledged sequence number is far beyond the stored
+     * outcomes.
+     */
     fake.records[0].value[10] = 1;
     expect_load(&fake, MS_ECORRUPT);
     fake.records[0].value[10] = 0;
@@ -403,13 +417,13 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     reload(&sessions, &fake);
     expect_body(sessions, &fake, 1, 5);
     expect_body(sessions, &fake, 1, 190);
-    /* Recording a duplicate keeps the stored body. */
+    /* Recording a duplicate operation keeps the response data that was stored for the original. */
     entry.id.seq = 190;
     entry.log_index++;
     record_entry(sessions, &fake, entry, true);
     expect_body(sessions, &fake, 1, 190);
     cr_assert_eq(count_bodies(&fake), 38);
-    /* The client acknowledges two chunks of outcomes. */
+    /* The client acknowledges two chunks of SESSIONS_CHUNK outcomes each. */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;
@@ -422,7 +436,7 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     fake_engine_fini(&fake);
 }
 
-/* Both the size of one body and the total size of a client's bodies are limited. */
+/* The stored response data (body) is limited in size, both per result and in total per client. */
 Test(sessions, long_bodies_are_not_kept)
 {
     static uint8_t body[SESSIONS_BODY_MAX + 1];
@@ -461,7 +475,7 @@ Test(sessions, long_bodies_are_not_kept)
     cr_assert_eq(outcome.flags, OUTCOME_BODY_STORED);
     MUST(sessions_flush(sessions, engine, err));
     MUST(engine_commit(engine, &meta, err));
-    /* A reload restores the session's total body size. */
+    /* Reloading the table restores the total size of the session's stored response data. */
     sessions_destroy(sessions);
     cr_assert_eq(sessions_create(&sessions), MS_OK);
     MUST(sessions_load(sessions, engine, err));

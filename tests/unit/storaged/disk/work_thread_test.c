@@ -85,7 +85,8 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
 }
 
 /*
- * A job may own resources, so it must run and see the cancellation even if it had not started yet.
+ * A job may own resources that it must release. It must therefore run and see the cancellation,
+ * even if it had not started when it was canceled.
  */
 Test(work_thread, fini_cancels_the_job_and_waits)
 {
@@ -98,7 +99,8 @@ Test(work_thread, fini_cancels_the_job_and_waits)
         cr_assert_eq(work.runs, 1);
     }
     work = (struct work){.runs = 0};
-    work_thread_fini(&work.thread); /* accepts a struct that was never initialized */
+    /* work_thread_fini() accepts a struct that was never initialized. */
+    work_thread_fini(&work.thread);
 }
 
 Test(work_thread, blocks_signals_and_runs_at_low_priority)

@@ -256,7 +256,7 @@ static void run_compaction_removes_what_cannot_be_read(const struct engine_kind 
     store_fini(&store);
 }
 
-/* Physical compaction removes nothing while a snapshot is open. */
+/* While a snapshot is open, compaction does not physically remove any data from the engine. */
 static void run_an_open_snapshot_pauses_compaction(const struct engine_kind *kind)
 {
     struct store store = {0};
@@ -409,7 +409,7 @@ static void expect_records(struct engine *engine, const char *prefix, const char
     cr_assert_str_eq(seen.text, text);
 }
 
-/* Reads see the last commit, but not the open batch. */
+/* Reads see the engine's last committed write batch, but not the batch that is still open. */
 static void run_reads_see_the_newest_commit(const struct engine_kind *kind)
 {
     static const char *const names[] = {"x1", "x2", "y", "x"};

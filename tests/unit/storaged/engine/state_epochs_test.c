@@ -1,5 +1,6 @@
 /*
- * Tests the creation and removal of epoch directories.
+ * Tests the creation and removal of epoch directories, each of which holds one generation of the
+ * state.
  */
 #include "storaged/engine/state_epochs.h"
 
@@ -89,7 +90,8 @@ Test(state_epochs, a_scan_can_remove_all_but_one)
     cr_assert_eq(faccessat(test_dir.fd, "epoch-07", F_OK, 0), 0,
                  "a directory with a non-canonical name must be left alone");
     MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
-    MUST(state_epochs_remove(test_dir.fd, epochs[1], err)); /* removing a missing epoch succeeds */
+    /* Removing an epoch directory that does not exist succeeds. */
+    MUST(state_epochs_remove(test_dir.fd, epochs[1], err));
     cr_assert_not(exists(&test_dir, "epoch", epochs[1]));
     test_dir_fini(&test_dir);
 }

@@ -269,7 +269,8 @@ static void run_concurrently(struct fixture *f)
             cr_assert_gt(runs[i].index, runs[i - 1].index);
             cr_assert_gt(runs[i].term, runs[i - 1].term);
         }
-        (void)sched_yield(); /* Yield, or the writer would rarely get the lock on a busy machine. */
+        /* Yield the CPU. Otherwise the writer would rarely get the log's lock on a busy machine. */
+        (void)sched_yield();
     }
     cr_assert_eq(pthread_join(thread, NULL), 0);
 }

@@ -5,7 +5,7 @@
  *
  * Each step either appends a few entries or installs a snapshot, and writes a hard state whose
  * commit index is the step number. Some appends overwrite entries of an older term or add a
- * configuration. Some steps are followed by recording a snapshot and compacting the log.
+ * configuration. After some steps, the script records a snapshot in the log and compacts the log.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_LOG_SCRIPT_H
 #define METASTORE_TESTS_UNIT_STORAGED_LOG_SCRIPT_H
@@ -26,7 +26,8 @@ struct log_script {
     uint64_t step;
     raft_term term;
     raft_index last_index;
-    raft_index snapshot_index; /* Snapshot index before log_script_snapshot() runs for this step. */
+    /* Snapshot index before log_script_snapshot() runs for the current script step. */
+    raft_index snapshot_index;
     /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
     raft_index next_snapshot_index;
     /*
@@ -38,7 +39,9 @@ struct log_script {
     raft_term terms[LOG_SCRIPT_ENTRIES_MAX];
     bool has_conf[LOG_SCRIPT_ENTRIES_MAX];
 
-    /* The operations of the current step, set by log_script_next(). */
+    /*
+     * The following fields describe what the current script step does. log_script_next() sets them.
+     */
     raft_index first;
     /* Number of entries to append. 0 means that a snapshot is installed at last_index. */
     unsigned count;
@@ -79,7 +82,7 @@ static inline void log_script_init(struct log_script *script)
     script->compacted_first = 1;
 }
 
-/* Advances to the next step, whose number is then in script->step. */
+/* Advances the script to its next step, whose number is then in script->step. */
 static inline void log_script_next(struct log_script *script)
 {
     script->step++;
@@ -130,7 +133,7 @@ static inline bool log_script_has_next(const struct log_script *script)
     return script->last_index + 16 < LOG_SCRIPT_ENTRIES_MAX;
 }
 
-/* Waits until the store may have disk space again. Returns false if that takes too long. */
+/* Waits until the log store may have disk space again. Returns false if the wait takes too long. */
 static inline bool log_script_wait(struct log_store *store, unsigned *waits)
 {
     struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
@@ -142,7 +145,7 @@ static inline bool log_script_wait(struct log_store *store, unsigned *waits)
     return *waits < 4 || log_store_space(store, NULL) == MS_LOG_SPACE_OK;
 }
 
-/* Performs a step that installs a snapshot, retrying while the disk is full. */
+/* Performs a script step that installs a snapshot, retrying while the disk is full. */
 static inline int log_script_install(struct log_store *store, const struct log_script *script,
                                      const struct ms_hard_state *hard_state, struct ms_err *err)
 {
@@ -160,7 +163,7 @@ static inline int log_script_install(struct log_store *store, const struct log_s
     return rc;
 }
 
-/* Performs the current step and makes it durable. Returns the log store's status. */
+/* Performs the current script step and makes its writes durable. Returns the log store's status. */
 static inline int log_script_do(struct log_store *store, const struct log_script *script,
                                 struct ms_err *err)
 {
@@ -194,7 +197,10 @@ static inline int log_script_do(struct log_store *store, const struct log_script
     return rc;
 }
 
-/* Records the snapshot and compacts the log, if the current step calls for that. */
+/*
+ * Records a snapshot in the log and compacts the log, if the current script step includes those
+ * actions.
+ */
 static inline int log_script_snapshot(struct log_store *store, const struct log_script *script,
                                       struct ms_err *err)
 {
@@ -273,9 +279,10 @@ static inline const char *log_script_check_conf(struct log_store *store,
 }
 
 /*
- * Compares a store with the script. Sets *script to the step that the store has reached. Sets
- * *snapshot_recorded if that step's snapshot and compaction are recorded, or if the step has none.
- * Returns NULL on success, or a description of the mismatch that is valid until the next call.
+ * Compares a log store's contents with the script, and advances *script to the step that the store
+ * has reached. Sets *snapshot_recorded to true if the store has recorded that step's snapshot and
+ * compaction, or if the step has neither. Returns NULL if the contents match. Otherwise returns a
+ * description of the mismatch, which is valid until the next call.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

@@ -11,7 +11,10 @@
 #define ROUNDS    40
 #define STEPS_MAX 1500
 
-/* Runs the script until the process is killed. Writes one byte to acks_fd for each durable step. */
+/*
+ * Runs the log script (see script.h) until the process is killed. Writes one byte to acks_fd for
+ * each script step that becomes durable.
+ */
 static void write_until_killed(const struct implementation *implementation, const char *path,
                                int acks_fd)
 {
@@ -30,7 +33,10 @@ static void write_until_killed(const struct implementation *implementation, cons
     }
 }
 
-/* Opens and verifies the store, and writes the step that it has reached to steps_fd. */
+/*
+ * Opens and verifies the log store, and writes the number of the script step that the store has
+ * reached to steps_fd.
+ */
 static void check_store(const struct implementation *implementation, const char *path, int steps_fd)
 {
     static struct log_script script;
@@ -47,8 +53,9 @@ static void check_store(const struct implementation *implementation, const char 
 }
 
 /*
- * Verifies the store in a child process and returns the step reached. The parent must never open a
- * store, because an open database starts threads that fork() does not copy.
+ * Verifies the log store in a child process and returns the script step that the store has reached.
+ * The parent must never open a store, because an open database starts threads that fork() does not
+ * copy.
  */
 static uint64_t checked_step(const struct implementation *implementation, const char *path)
 {
@@ -73,8 +80,8 @@ static uint64_t checked_step(const struct implementation *implementation, const 
 }
 
 /*
- * Starts a writer and kills it shortly after a random number of acknowledgments. Returns the total
- * number of acknowledgments.
+ * Starts a writer process and kills it shortly after it has reported a random number of script
+ * steps as durable. Returns the total number of steps that it reported.
  */
 static uint64_t kill_writer(const struct implementation *implementation, const char *path)
 {

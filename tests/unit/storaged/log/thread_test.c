@@ -18,8 +18,11 @@ struct thread_fixture {
     struct log_thread *thread;
     struct ms_link raftd;
     struct disk_io io;
-    raft_index claimable; /* Index of the snapshot that claim() accepts, or 0 for none. */
-    bool disk_full;       /* Accessed atomically, because the preallocation thread reads it. */
+    /*
+     * Index of the received snapshot for which the test's claim() callback succeeds, or 0 for none.
+     */
+    raft_index claimable;
+    bool disk_full; /* Accessed atomically, because the preallocation thread reads it. */
     bool disk_fails;
 };
 
@@ -128,8 +131,8 @@ Test(log_thread, appends_are_acknowledged_once_durable)
 }
 
 /*
- * Sends a LOG_APPEND for entry 1 with `data`, filling the ring at most `rings` times. Returns true
- * if the whole message was sent.
+ * Sends a LOG_APPEND for entry 1 with `data`, in parts. Stops after filling the IPC ring `rings`
+ * times. Returns true if the whole message was sent.
  */
 static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_bytes,
                       unsigned rings)
@@ -212,7 +215,10 @@ Test(log_thread, entries_from_a_dead_raftd_are_kept_and_reported_to_the_next)
     connect_raftd(&f, &state);
     cr_assert_eq(state.last_index, 6);
     cr_assert_eq(state.hard_state.term, 1);
-    /* Sequence numbers restart on the new link. The append replaces a conflicting suffix. */
+    /*
+     * Sequence numbers restart on the new link. This append replaces conflicting entries at the end
+     * of the log.
+     */
     cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK);
     link_fixture_expect(&f.raftd, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     cr_assert_eq(durable.seq, 1);
@@ -245,7 +251,8 @@ Test(log_thread, protocol_violations_only_close_the_link)
     connect_raftd(&f, &state);
     cr_assert_eq(link_fixture_append(&f.raftd, 2, 1, 1), MS_OK); /* Sequence number 1 is skipped. */
     expect_protocol_error(&f);
-    cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK); /* This leaves a gap in the log. */
+    /* This append would leave a gap in the log. */
+    cr_assert_eq(link_fixture_append(&f.raftd, 1, 5, 1), MS_OK);
     expect_protocol_error(&f);
     /* The message declares two entries but contains three. */
     cr_assert_eq(
@@ -309,7 +316,10 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     cr_assert(events.space_changed && events.full);
     cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
 
-    /* Recording a snapshot and compacting the log free disk space without allocating any. */
+    /*
+     * Recording a snapshot and compacting the log must work on a full disk, because both free disk
+     * space without allocating any.
+     */
     request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};
     log_thread_snapshot_done(f.thread, &request);
@@ -456,7 +466,7 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     log_store_state(f.store, &now);
     cr_assert_eq(now.last_index, 5,
                  "raftd's published entries must be durable when the drop is reported");
-    /* The log thread reports that it has dropped the link even if it had no link. */
+    /* The log thread confirms a request to drop its link to raftd even if it had no link. */
     number = log_thread_drop_link(f.thread);
     do {
         collect(&f, &events);

@@ -28,8 +28,8 @@ static void write_until_killed(const char *dir, int begun_fd)
 }
 
 /*
- * After SIGKILL at any moment, the store must not contain a partial commit. Its state must equal
- * that of a reference store that applied the same entries without interruption.
+ * After SIGKILL at any moment, the store must not contain part of an LMDB transaction. Its state
+ * must equal that of a reference store that applied the same entries without interruption.
  */
 Test(memory, killed_writer_leaves_whole_commits)
 {
@@ -84,7 +84,7 @@ Test(memory, killed_writer_leaves_whole_commits)
     store_fini(&killed);
 }
 
-/* A reader in another process, such as apid, never sees a partial commit. */
+/* A reader in another process, such as apid, never sees part of an LMDB transaction. */
 Test(memory, readers_in_other_processes_see_whole_commits)
 {
     struct store store = {0};
@@ -101,7 +101,10 @@ Test(memory, readers_in_other_processes_see_whole_commits)
 
         MUST(ms_memdb_open(store.dir, &db, err));
         MUST(ms_memdb_read_create(db, &read, err));
-        /* Each batch writes both keys, so their revisions are consecutive in every commit. */
+        /*
+         * Each batch of entries writes both keys, so the two keys have consecutive revisions after
+         * every LMDB commit.
+         */
         while (meta.revision < 2001) {
             struct ms_kv a;
             struct ms_kv b;
@@ -146,7 +149,7 @@ Test(memory, readers_in_other_processes_see_whole_commits)
     store_fini(&store);
 }
 
-/* Pages pinned by a dead reader are released at the next tick. */
+/* LMDB pages that a dead reader process still pins are released at the engine's next tick. */
 Test(memory, dead_readers_are_cleared)
 {
     struct store store = {0};
@@ -224,8 +227,8 @@ static void delete_numbered(struct engine *engine, struct apply *apply, uint64_t
 }
 
 /*
- * Above the limit, the store reports that it is full but keeps working. Deletes and compaction free
- * space again.
+ * Above the memory limit, the store reports that it is full but keeps working. Deletes and
+ * compaction free space again.
  */
 Test(memory, limit_is_reported_and_recovered_from)
 {
@@ -404,7 +407,10 @@ Test(memory, incomplete_and_corrupt_stores_are_rejected)
     fixture_remove_dir(dir);
 }
 
-/* MS_ENOSPC is recoverable, so a compaction step that fails with this error must have no effect. */
+/*
+ * MS_ENOSPC is recoverable, so a call to engine_compact_step() that fails with this error must have
+ * no effect.
+ */
 Test(memory, aborted_compaction_step_is_repeated)
 {
     enum {

@@ -1,5 +1,6 @@
 /*
- * Tests that a shutdown checkpoint is either restored exactly or rejected.
+ * Tests that a shutdown checkpoint (the copy of the memory engine that is saved to disk at
+ * shutdown) is either restored exactly or rejected.
  */
 #include "storaged/memory/shutdown_checkpoint.h"
 
@@ -14,7 +15,7 @@ struct fixture {
     char dir[256];
     char checkpoint[300];
     char target[300];
-    int fd; /* The source file of the checkpoint. */
+    int fd; /* The file from which the shutdown checkpoint is written. */
     uint8_t *content;
 };
 
@@ -73,7 +74,8 @@ Test(memory_checkpoint, round_trips_exactly)
 
     fixture_init(&fixture);
     cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_ENOENT);
-    for (int i = 0; i < 2; i++) { /* The second write replaces the first. */
+    /* Write the checkpoint twice. The second checkpoint replaces the first. */
+    for (int i = 0; i < 2; i++) {
         cr_assert_eq(write_checkpoint(&fixture, CONTENT_BYTES, 60000), MS_OK);
     }
     cr_assert_eq(read_checkpoint(&fixture, DATA_ID), MS_OK);

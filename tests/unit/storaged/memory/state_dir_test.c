@@ -139,7 +139,8 @@ Test(memory_state_dir, state_of_a_crashed_writer_is_discarded)
     state_dir_close(dir, false);
     expect_not_reusable(&fixture, "left a crash marker");
     leave_store(&fixture);
-    dir = open_fixture(&fixture); /* The crash marker was cleared along with the old state. */
+    /* The marker that recorded the crash was cleared along with the old state. */
+    dir = open_fixture(&fixture);
     cr_assert_null(memory_state_dir_invalid_reason(dir));
     state_dir_close(dir, false);
     fixture_fini(&fixture);
@@ -171,7 +172,10 @@ Test(memory_state_dir, has_one_owner_at_a_time)
     fixture_fini(&fixture);
 }
 
-/* A directory is removed only if its node is not running and its data directory is gone. */
+/*
+ * A state directory is removed only if its node is not running and the node's data directory is
+ * gone.
+ */
 Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
 {
     struct state_dir *running;
@@ -226,7 +230,8 @@ Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
 }
 
 /*
- * If the directory's name is already taken, the data directory is used and the reason is reported.
+ * If the name of the state directory is already taken in the memory directory, the state is stored
+ * in the data directory instead, and the reason is reported.
  */
 Test(memory_state_dir, falls_back_to_the_data_directory)
 {
@@ -387,7 +392,10 @@ Test(memory_state_dir, insufficient_space_returns_enospc)
     fixture_fini(&fixture);
 }
 
-/* An existing state must stay available for reads and deletes. */
+/*
+ * Even if space is insufficient, an existing state is kept, because it must stay available for
+ * reads and deletes.
+ */
 Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
 {
     struct state_dir *dir;
@@ -499,7 +507,7 @@ static void die_by(int number, int marker_fd)
 
     cr_assert_geq(child, 0);
     if (child == 0) {
-        /* Restore the default action, replacing the test runner's signal handler. */
+        /* Restore the signal's default action, replacing the test runner's signal handler. */
         (void)signal(number, SIG_DFL);
         if (crash_marker_install(marker_fd, NULL) == MS_OK) {
             (void)raise(number);

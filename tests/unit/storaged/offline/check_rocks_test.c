@@ -106,7 +106,7 @@ Test(rocks_check, restored_directory_is_valid_and_not_modified)
     cr_assert_not_null(site_find(&site, MS_OFFLINE_OK, "snapshot", "from rocksdb"));
 }
 
-/* A node can start from a RocksDB state without any snapshot. */
+/* A node can start from a RocksDB state directory without any snapshot. */
 Test(rocks_check, a_state_on_disk_needs_no_snapshot)
 {
     char path[500];

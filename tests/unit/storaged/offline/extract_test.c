@@ -92,8 +92,8 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     log_store_destroy(store);
 
     /*
-     * The restored revision must jump, because the old cluster may have used the same revisions for
-     * different entries.
+     * The revision must jump ahead after the restore, because the old cluster may have used the
+     * same revisions for different entries.
      */
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
     MUST(snapshot_files_open(path, &files, err));

@@ -107,7 +107,7 @@ static inline void site_back_up(struct site *site)
     snapshot_files_close(files);
 }
 
-/* Callback that appends a finding to site->findings. */
+/* Callback that appends a finding of the offline check to site->findings. */
 static inline void site_on_finding(void *ctx, enum ms_offline_state state, const char *part,
                                    const char *name, const char *text)
 {
@@ -179,7 +179,7 @@ static inline void site_fini(struct site *site)
     fixture_remove_dir(site->dir);
 }
 
-/* Restores into a new, empty node directory. */
+/* Restores the backup into a new, empty node directory. */
 static inline int site_restore(struct site *site, uint64_t *cluster_id, struct ms_err *cause)
 {
     static struct snapshot_summary summary;
@@ -218,8 +218,8 @@ static inline bool site_check(struct site *site, bool was_used)
 }
 
 /*
- * Returns the finding that has the given state and part and whose message contains `text`. Returns
- * NULL if there is none.
+ * Returns the offline check's finding that matches the given state and part, and whose message
+ * contains `text`. Returns NULL if there is none.
  */
 static inline const struct site_finding *
 site_find(const struct site *site, enum ms_offline_state state, const char *part, const char *text)

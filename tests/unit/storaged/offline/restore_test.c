@@ -144,7 +144,8 @@ Test(restore, backup_of_any_engine_restores_into_any_engine)
 }
 
 /*
- * The first entry after a restore jumps to an unused revision, and a later restore jumps further.
+ * The first entry after a restore makes the revision jump to an unused value. A later restore makes
+ * the revision jump further.
  */
 Test(restore, revisions_continue_in_an_unused_range)
 {

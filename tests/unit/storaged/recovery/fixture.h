@@ -1,6 +1,6 @@
 /*
- * Test fixture for recovery: an in-memory log, a state directory, and helpers that run recovery and
- * close the recovered state.
+ * Test fixture for recovery: an in-memory log, a state directory, and helpers that run storaged's
+ * startup recovery and close the recovered state.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
@@ -30,7 +30,9 @@ struct site {
     struct snapshot_files *files;
     struct fake_log *log;
     struct rebuild_result result;
-    /* Opens the state directory. If NULL, the memory engine is used. */
+    /*
+     * Function that opens the state directory, or NULL to use the memory engine's state directory.
+     */
     int (*open_state_dir)(const struct site *site, struct state_dir **out, struct ms_err *err);
 };
 
@@ -50,7 +52,7 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
                            struct apply_entry *entries, size_t *count, struct ms_err *err)
 {
     const struct fake_log *fake = ctx;
-    size_t limit = *count < 7 ? *count : 7; /* short reads are allowed */
+    size_t limit = *count < 7 ? *count : 7; /* The log may return fewer entries than requested. */
 
     (void)max_bytes;
     (void)err;
@@ -113,7 +115,8 @@ static inline void log_extend(struct site *site, raft_index last, raft_index com
 {
     site->log->log.last_index = last;
     site->log->log.commit_index = commit;
-    site->log->log.conf_index = last; /* all configurations are recorded */
+    /* The log has a configuration record for every configuration change. */
+    site->log->log.conf_index = last;
 }
 
 /* Creates the temporary directories and the fake log. */

@@ -104,7 +104,10 @@ Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
     site_fini(&site);
 }
 
-/* Simulates a crash between LOG_SNAPSHOT and the end of the installation. */
+/*
+ * Simulates a crash after LOG_SNAPSHOT has reset the log, but before the snapshot installation has
+ * finished.
+ */
 Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
 {
     struct ms_err cause = {0};
@@ -138,8 +141,8 @@ Test(rocks_rebuild, a_stale_state_is_rebuilt_from_the_snapshot)
     expect_state(&site, 310);
     stop(&site);
     /*
-     * If there is a gap between the newest snapshot and the start of the log, startup fails and
-     * keeps the state for the operator.
+     * If there is a gap between the newest snapshot and the start of the log, startup fails. The
+     * existing state is left on disk for the operator to inspect.
      */
     site.log->log.first_index = 400;
     site.log->log.snapshot_index = 399;

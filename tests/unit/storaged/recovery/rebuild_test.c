@@ -167,7 +167,8 @@ Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
 }
 
 /*
- * A corrupt snapshot is skipped only if the log still has all entries that follow an older state.
+ * A corrupt snapshot is skipped only if the log still has all entries needed to recover from an
+ * older state. Otherwise startup fails.
  */
 Test(rebuild, a_corrupt_snapshot_is_skipped_or_fails_startup)
 {

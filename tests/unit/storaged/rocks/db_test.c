@@ -87,7 +87,7 @@ Test(rocks, batches_views_and_flushes)
     rocks_flush(db, MARKER);
     cr_assert(has_durably(db, MARKER, "m"));
     cr_assert(has_durably(db, DATA, "a1"), "a flush must cover all column families");
-    rocks_flush(db, MARKER); /* A flush with no new data is harmless. */
+    rocks_flush(db, MARKER); /* A flush with no new data to write is harmless. */
     rocks_close(db);
     MUST(open_db(dir, ROCKS_ATOMIC_FLUSHES, &db, err));
     cr_assert(has(db, NULL, DATA, "a1", "two!"));

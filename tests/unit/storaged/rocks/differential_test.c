@@ -1,8 +1,8 @@
 /*
  * Differential test: applies the same random commands to both engines and to a simple reference
  * model. All three must produce the same results and the same data at every revision, and the
- * engines must have the same hashes. The test also restarts the engines and moves each state to the
- * other kind of engine.
+ * engines must have the same hashes. The test also restarts the engines, and uses snapshots to move
+ * each engine's state to the other kind of engine.
  *
  * The environment variable MS_OPERATIONS sets the number of operations.
  */
@@ -27,8 +27,8 @@ struct expected {
 };
 
 /*
- * Uses larger write buffers than other tests. With this many operations, data still reaches SST
- * files often enough.
+ * Returns RocksDB options with larger write buffers than other tests use. This test runs so many
+ * operations that data still reaches SST files often enough.
  */
 static struct rocks_engine_options large_buffer_options(const char *dir)
 {
@@ -116,7 +116,11 @@ static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *
         seq -= 1 + (pair->repeat_next ? 0 : below(&pair->random, seq - 1 < 40 ? seq - 1 : 40));
         sent = &pair->sent[client][seq % REFERENCE_KEPT];
         cr_assert_eq(ms_command_decode(sent->data, sent->len_bytes, &wanted.command), MS_OK);
-        wanted.op = NULL; /* A duplicate is never executed, so its operation is not needed. */
+        /*
+         * A duplicate command is never executed, so the reference model does not need its
+         * operation.
+         */
+        wanted.op = NULL;
     } else {
         sent = &pair->sent[client][seq % REFERENCE_KEPT];
         pair->next_seq[client]++;
@@ -272,7 +276,10 @@ static void run_housekeeping(struct pair *pair)
         bool more;
 
         if (one_in(&pair->random, 3)) {
-            /* On average, these compaction steps remove data faster than the writes add it. */
+            /*
+             * On average, these calls to engine_compact_step() remove data faster than the test's
+             * writes add data.
+             */
             MUST(engine_compact_step(engine, 1 + below(&pair->random, 600), &more, err));
         }
         if (one_in(&pair->random, 50)) {

@@ -38,11 +38,13 @@ struct pair {
     uint64_t next_seq[REFERENCE_CLIENTS];
     bool repeat_next; /* If true, the next entry repeats the last command of last_client. */
     size_t last_client;
-    struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT]; /* Indexed by client and seq. */
+    /* The commands sent so far, indexed by client and sequence number. */
+    struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT];
     uint64_t operations;
     uint64_t batches;
     uint64_t codes[MS_RESULT_CODE_MAX + 1]; /* How often each result code occurred. */
-    uint64_t large_duplicates; /* Number of duplicates whose result was too large to be cached. */
+    /* Number of duplicate commands whose original result was too large to be cached. */
+    uint64_t large_duplicates;
 };
 
 /* ---- comparing ---- */

@@ -83,7 +83,7 @@ static struct summary summarize_in_child(const char *dir)
 
         MUST(rocks_kind.open(dir, &engine, err));
         summarize(engine, &summary);
-        /* This asserts that the key index and the history are consistent. */
+        /* history_length() asserts that the key index and the history are consistent. */
         (void)history_length(engine);
         engine_close(engine);
         cr_assert_eq(write(fds[1], &summary, sizeof(summary)), sizeof(summary));
@@ -131,9 +131,9 @@ static raft_index kill_writer(const char *dir, struct fixture_random *random)
 }
 
 /*
- * After SIGKILL at any moment, all column families must be at the same commit, which must be no
- * older than the reported durable index. The state must equal that of a reference store that
- * applied the same entries without interruption.
+ * After SIGKILL at any moment, all column families must reflect the same applied index. That index
+ * must be at least the index that the engine reported as durable. The state must equal that of a
+ * reference store that applied the same entries without interruption.
  */
 Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
 {
@@ -163,8 +163,8 @@ Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
 }
 
 /*
- * A completed flush is reported by a later tick. A graceful close makes all applied entries
- * durable.
+ * The engine reports a completed flush on a later tick. Closing the engine gracefully makes all
+ * applied entries durable.
  */
 Test(rocks_engine, flushes_make_applied_entries_durable)
 {
@@ -293,8 +293,8 @@ Test(rocks_engine, missing_incomplete_and_corrupt_stores_are_rejected)
 }
 
 /*
- * When disk space is low, the engine sets memory_full. When it is even lower, engine_begin()
- * returns MS_ENOSPC.
+ * When disk space is low, the engine sets its memory_full flag. When disk space is even lower,
+ * engine_begin() returns MS_ENOSPC.
  */
 Test(rocks_engine, low_disk_space_returns_enospc)
 {
@@ -334,8 +334,8 @@ Test(rocks_engine, tuning_can_change_while_open)
 }
 
 /*
- * Without the background_errors counter, writers would wait forever for a failed flush, and a
- * hanging close would not time out.
+ * A failed flush must increase the background_errors counter. Otherwise writers would wait forever
+ * for that flush, and a hanging attempt to close the database would not time out.
  */
 Test(rocks_engine, a_flush_that_fails_is_counted)
 {

@@ -53,7 +53,10 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     rocks_key_cache_fini(&cache);
 }
 
-/* A version that is too large to cache must evict the older version of its key. */
+/*
+ * If a key's new version is too large to cache, the older version of that key must be evicted from
+ * the cache.
+ */
 Test(rocks_key_cache, large_values_are_not_cached)
 {
     static uint8_t value[ROCKS_KEY_CACHE_VALUE_BYTES_MAX + 1];

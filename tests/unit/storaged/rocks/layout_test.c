@@ -117,7 +117,10 @@ Test(rocks_layout, keys_round_trip_and_malformed_keys_are_rejected)
             MS_OK);
         cr_assert_eq(revision, UINT64_C(1) << 40);
         cr_assert_eq(sub, 77);
-        /* Dropping one byte moves the terminator away from its expected position. */
+        /*
+         * Dropping one byte from the encoded key moves the key terminator away from its expected
+         * position.
+         */
         cr_assert_eq(
             rocks_layout_split(written.data, rocks_layout_bytes(&written) - 1, back, &back_bytes),
             MS_ECORRUPT);

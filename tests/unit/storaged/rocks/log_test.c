@@ -22,9 +22,9 @@ static int open_log(const char *path, uint64_t reserve_bytes, struct log_store *
 }
 
 /*
- * Writes a log with one entry per batch and exits without closing it, as in a crash. Closing would
- * flush the log. The writer is a child process, because the threads of an open database do not
- * survive fork().
+ * Writes a log with one entry per batch and exits without closing it, as in a crash. Closing the
+ * log would flush it to an SST file. The writer is a child process, because the threads of an open
+ * database do not survive fork().
  */
 static void leave_log(const char *path)
 {
@@ -167,7 +167,8 @@ Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
 }
 
 /*
- * The store reports low disk space before the disk is actually full. Syncs then return MS_EAGAIN.
+ * The log store reports low disk space before the disk is actually full. Attempts to sync the log
+ * then return MS_EAGAIN.
  */
 Test(rocks_log, a_full_disk_is_reported_and_polled)
 {

@@ -11,13 +11,16 @@ struct random_commands {
     struct fixture_random numbers;
     const struct reference *reference;
 
-    /* Storage for the parts of the current command. */
+    /* Storage for the parts of the command that is being generated. */
     size_t op_count;
     struct ms_op ops[512];
     size_t compare_count;
     struct ms_compare compares[512];
     size_t value_bytes;
-    uint8_t values[2 << 20]; /* Each value is preceded by its seed. */
+    /*
+     * Storage for generated values. Each value is preceded by the seed from which it was generated.
+     */
+    uint8_t values[2 << 20];
     uint8_t ends[512][MS_RANGE_END_BYTES_MAX];
     uint8_t checkpoints[8 * MS_COMMAND_CHECKPOINT_BYTES];
 };
@@ -227,7 +230,8 @@ static inline void random_op(struct random_commands *random, bool point_only, un
         op->flags = one_in(random, 2) ? MS_OP_PREV_KV : 0;
         random_range(random, point_only || one_in(random, 2), &op->range);
         if (op->range.end_bytes == 1 && op->range.end[0] == 0 && !one_in(random, 20)) {
-            op->range.end_bytes = 0; /* Make open-ended deletes rare. */
+            /* Only rarely generate a delete whose range has no upper bound. */
+            op->range.end_bytes = 0;
         }
         break;
     case 8:
@@ -335,8 +339,8 @@ static inline void random_alarm(struct random_commands *random, struct ms_comman
 }
 
 /*
- * Generates a random command. Most are cheap, as in real workloads. The caller sets `id` and
- * ack_seq.
+ * Generates a random command. As in real workloads, most commands are cheap to execute. The caller
+ * must set the command's `id` and `ack_seq` fields.
  */
 static inline void random_command(struct random_commands *random, struct reference_command *out)
 {

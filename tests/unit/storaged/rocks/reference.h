@@ -2,9 +2,9 @@
  * Reference model: a deliberately simple implementation of the state machine, using plain arrays.
  * The results of every engine are compared with this model.
  *
- * The model does not use the real state machine's engines, batches, execution plans or metadata
- * records. This file implements leases, compaction, alarms and deduplication. reference_op.h
- * implements keys and operations.
+ * The model does not use the real state machine's engines, write batches, transaction execution
+ * plans or metadata records. This file implements leases, compaction, alarms and deduplication.
+ * reference_op.h implements keys and operations.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H
 #define METASTORE_TESTS_UNIT_STORAGED_ROCKS_REFERENCE_H
@@ -72,7 +72,7 @@ static inline enum ms_result_code reference_compact(struct reference *reference,
     return MS_RESULT_OK;
 }
 
-/* Appends a lease's id and TTL to the result body. */
+/* Appends a lease's id and TTL to the expected response data of the current command. */
 static inline void reference_lease_body(struct reference *reference,
                                         const struct reference_lease *lease)
 {
@@ -165,7 +165,7 @@ static inline enum ms_result_code reference_lease_command(struct reference *refe
 
 /* ---- alarms -------------------------------------------------------------------------------- */
 
-/* Appends an alarm to the result body. */
+/* Appends an alarm to the expected response data of the current command. */
 static inline void reference_alarm_body(struct reference *reference, const struct ms_alarm *alarm)
 {
     uint8_t encoded[MS_ALARM_BYTES];
@@ -290,7 +290,8 @@ struct reference_result {
     bool duplicate;
     enum ms_result_code code;
     uint64_t revision;
-    const uint8_t *body; /* Valid until the next command is applied. */
+    /* The expected response data, which is valid until the next command is applied. */
+    const uint8_t *body;
     size_t body_bytes;
 };
 

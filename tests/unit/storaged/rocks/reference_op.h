@@ -42,14 +42,15 @@ struct reference_saved_result {
     uint64_t seq; /* 0 marks an unused slot. */
     enum ms_result_code code;
     uint64_t revision;
-    uint64_t oldest_revision; /* Oldest revision that the result depends on. */
+    /* The oldest revision of the history that this saved result depends on. */
+    uint64_t oldest_revision;
     uint8_t *body;
     size_t body_bytes;
 };
 
 struct reference_client {
     uint64_t watermark;
-    /* Indexed by seq modulo the array size. */
+    /* Saved results, indexed by sequence number modulo the array size. */
     struct reference_saved_result results[REFERENCE_KEPT];
 };
 
@@ -57,7 +58,8 @@ struct reference {
     struct reference_key keys[REFERENCE_KEYS]; /* Sorted by key. */
     struct reference_lease leases[REFERENCE_LEASES];
     struct reference_client clients[REFERENCE_CLIENTS]; /* Element n belongs to client id n + 1. */
-    struct ms_alarm alarms[MS_ALARMS_MAX];              /* In order of activation. */
+    /* The active alarms, in order of activation. */
+    struct ms_alarm alarms[MS_ALARMS_MAX];
     size_t alarm_count;
     uint64_t revision;
     uint64_t compact_revision;
@@ -173,7 +175,10 @@ static inline void reference_add(struct reference *reference, struct reference_k
     key->versions[key->count++] = version;
 }
 
-/* Ends the current operation. Commits its changes as one revision, or rolls them back. */
+/*
+ * Ends the current operation, either by keeping its changes as one new revision or by rolling them
+ * back.
+ */
 static inline void reference_finish(struct reference *reference, bool commit)
 {
     if (commit) {
@@ -541,7 +546,10 @@ static inline enum ms_result_code reference_do(struct reference *reference, cons
     return code;
 }
 
-/* Validates and executes an operation, and then commits it or rolls it back. */
+/*
+ * Validates and executes an operation. Then either keeps its changes as a new revision or rolls
+ * them back.
+ */
 static inline enum ms_result_code reference_op(struct reference *reference, const struct ms_op *op,
                                                uint64_t (*seed_of)(const struct ms_op *op))
 {

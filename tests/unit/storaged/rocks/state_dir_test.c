@@ -1,5 +1,6 @@
 /*
- * Tests which state the RocksDB state directory selects, and that the other states are removed.
+ * Tests which of several stored states the RocksDB state directory selects, and that the other
+ * states are removed.
  */
 #include "storaged/rocks/state_dir.h"
 
@@ -116,7 +117,7 @@ static void make_state_and_begin_another(const char *dir)
 
     MUST(state_dir_reset(state_dir, &engine, err));
     put(engine, "old");
-    engine_close(engine); /* Closing makes the state durable. */
+    engine_close(engine); /* Closing the engine makes its state durable. */
     MUST(state_dir_new_epoch(state_dir, &staged, err));
     MUST(state_dir_create_engine(state_dir, &staged, &other, err));
     MUST(engine_install_begin(other, &sink, err));

@@ -70,7 +70,11 @@ static void write_log(struct log_file *log)
         cr_assert_eq(log_store_sync(opened, NULL), MS_OK);
         log->ends[i - 1] = file_bytes(log->path);
     }
-    load(log); /* Read the file now, because closing the store flushes the log. */
+    /*
+     * Read RocksDB's log file now, because closing the store flushes that file's contents to an SST
+     * file.
+     */
+    load(log);
     log_store_destroy(opened);
 }
 

@@ -73,7 +73,10 @@ static inline void write_some(struct world *world, size_t count)
     }
 }
 
-/* Compacts the history to revision and runs the given number of physical compaction steps. */
+/*
+ * Compacts the history to `revision`, and then runs the given number of steps that physically
+ * remove the compacted data.
+ */
 static inline void compact_to(struct world *world, uint64_t revision, size_t steps)
 {
     bool more;

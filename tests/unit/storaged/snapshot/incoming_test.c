@@ -152,8 +152,8 @@ static struct ms_snap_progress begin(struct world *world, uint64_t transfer)
 }
 
 /*
- * Sends the snapshot up to offset `end` in chunks of random size. Returns the last progress
- * message, which reports either that offset or an error.
+ * Sends the snapshot up to offset `end` in chunks of random size. Returns the last SNAP_PROGRESS
+ * message, which reports either the offset `end` or an error.
  */
 static struct ms_snap_progress feed(struct world *world, struct ms_snap_progress progress,
                                     uint64_t end)
@@ -312,12 +312,17 @@ Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
     world.file.index++;
     cr_assert_eq(feed_all(&world, 1).status, MS_ECORRUPT);
     world.file = original;
-    world.file.size_bytes -= 10; /* The announced size is smaller than the snapshot. */
+    /* The size announced at the start of the transfer is smaller than the snapshot. */
+    world.file.size_bytes -= 10;
     cr_assert_eq(feed_all(&world, 2).status, MS_ECORRUPT);
     world.file = original;
     world.data = realloc(world.data, original.size_bytes + 10);
     memset(world.data + original.size_bytes, 0, 10);
-    world.file.size_bytes += 10; /* The announced size includes trailing bytes. */
+    /*
+     * The size announced at the start of the transfer includes extra bytes after the end of the
+     * snapshot.
+     */
+    world.file.size_bytes += 10;
     cr_assert_eq(feed_all(&world, 3).status, MS_ECORRUPT);
     world.file = original;
     cr_assert_eq(feed_all(&world, 4).complete, 1);
@@ -392,8 +397,8 @@ Test(snapshot_in, full_disk_is_reported_and_retry_succeeds)
 }
 
 /*
- * Repeatedly runs the transfer in a child process and kills it at a random time, until the transfer
- * completes. Returns the number of kills.
+ * Repeatedly runs the snapshot transfer in a child process and kills that process at a random time,
+ * until the transfer completes. Returns the number of kills.
  */
 static unsigned kill_until_complete(struct world *world)
 {
@@ -402,7 +407,8 @@ static unsigned kill_until_complete(struct world *world)
 
     while (!complete) {
         /*
-         * The delay grows with each kill, so the transfer eventually completes even on a slow disk.
+         * The delay before the kill grows with each attempt, so the transfer eventually completes
+         * even on a slow disk.
          */
         uint64_t max_delay_us = 2000 + 50 * (uint64_t)kills + 2 * (uint64_t)kills * kills;
         useconds_t delay_us = (useconds_t)fixture_below(&world->random, max_delay_us);

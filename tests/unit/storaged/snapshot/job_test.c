@@ -26,7 +26,8 @@ Test(snapshot, copy_equals_the_original)
     world_init(&world, "copy_equals_the_original");
     set_conf(&world);
     write_some(&world, 3000);
-    compact_to(&world, 1000, 3); /* Leave physical compaction unfinished. */
+    /* Stop before all of the compacted data has been physically removed. */
+    compact_to(&world, 1000, 3);
     write_some(&world, 100);
     file = take_snapshot(&world);
     MUST(install(&world, &file, &copy, err));
@@ -76,8 +77,8 @@ Test(snapshot, empty_store_round_trips)
 }
 
 /*
- * The job writes the state as it was when the job started, while the thread that owns the engine
- * keeps writing and compacting.
+ * The snapshot job writes the state as it was when the job started, even though the thread that
+ * owns the engine keeps writing and compacting.
  */
 Test(snapshot, captures_the_state_at_job_start)
 {
@@ -118,7 +119,7 @@ Test(snapshot, captures_the_state_at_job_start)
         write_some(&world, 10);
     }
     MUST(snapshot_job_start(job, NULL, err));
-    snapshot_job_destroy(job); /* Cancels the running job. */
+    snapshot_job_destroy(job); /* Destroying the snapshot job cancels it while it is running. */
     world_fini(&world);
 }
 
@@ -137,8 +138,8 @@ static size_t count_files(const char *dir, const char *suffix)
 }
 
 /*
- * Only the newest snapshots are retained. Temporary files are removed on open, and an existing
- * snapshot is not written again.
+ * Only the newest snapshots are retained. Temporary files are removed when the snapshot directory
+ * is opened, and an existing snapshot is not written again.
  */
 Test(snapshot, files_are_kept_and_removed)
 {
@@ -238,7 +239,10 @@ Test(snapshot, file_name_must_match_header)
     world_fini(&world);
 }
 
-/* On a full disk the write fails with MS_ENOSPC and leaves no file, and the next write succeeds. */
+/*
+ * On a full disk, writing a snapshot fails with MS_ENOSPC and leaves no file. The next attempt
+ * succeeds.
+ */
 Test(snapshot, full_disk_leaves_no_partial_file)
 {
     struct engine_snapshot *snapshot;
@@ -301,7 +305,8 @@ Test(snapshot, inconsistent_content_is_rejected)
     world_init(&world, "inconsistent_content_is_rejected");
     info.meta = (struct ms_store_meta){.applied = 1, .revision = 2, .keys = 1};
 
-    copy = begin_install(&world, &sink); /* A key revision without a matching change. */
+    /* The key index lists a revision that has no matching change in the history. */
+    copy = begin_install(&world, &sink);
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     engine_close(copy);
@@ -311,12 +316,13 @@ Test(snapshot, inconsistent_content_is_rejected)
     cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"a", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* A duplicate key revision. */
+    /* The key index lists the same revision twice for a key. */
+    copy = begin_install(&world, &sink);
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* A duplicate change. */
+    copy = begin_install(&world, &sink); /* The history contains the same change twice. */
     MUST(sink.change(sink.ctx, &change, err));
     cr_assert_eq(sink.change(sink.ctx, &change, NULL), MS_ECORRUPT);
     engine_close(copy);

@@ -22,7 +22,7 @@ struct world {
     struct ms_link remote_end;
 };
 
-/* Size reported by the fake log, which implements only disk_bytes. */
+/* Size on disk that the fake log reports. The fake log implements only the disk_bytes function. */
 static uint64_t log_bytes;
 
 static uint64_t disk_bytes(struct log_store *store, raft_index index)
@@ -256,8 +256,8 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
 }
 
 /*
- * Simulates a follower's report that the session's snapshot is corrupt, and waits for the
- * verification.
+ * Simulates a follower's report that the snapshot being read in `session` is corrupt, and waits
+ * until storaged has verified the snapshot.
  */
 static void report_corruption(struct world *world, uint64_t session)
 {

@@ -1,5 +1,6 @@
 /*
- * Tests for the retention, removal, claiming and adoption of received snapshot files.
+ * Tests how received snapshot files are retained, removed, protected from removal (claimed), and
+ * renamed to regular snapshot files (adopted).
  */
 #include <fcntl.h>
 

@@ -78,7 +78,7 @@ static int read_fd(void *ctx, uint8_t *dst, size_t len_bytes, size_t *got, struc
     return MS_OK;
 }
 
-/* Asserts that the descriptor in the last response is a snapshot at the given index. */
+/* Asserts that the file descriptor in the last response refers to a snapshot at the given index. */
 static void expect_snapshot(struct node_fixture *f, raft_index index)
 {
     struct engine_snapshot_info *info = malloc(sizeof(*info));
@@ -137,7 +137,7 @@ Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
     connect(&f);
     put(&f, 1);
     request_snapshot(&f, 1, 0);
-    fixture_run_until_idle(&f); /* Starts writing the first snapshot. */
+    fixture_run_until_idle(&f); /* This call makes the node start writing the first snapshot. */
     put(&f, 2);
     for (uint64_t request = 2; request <= 5; request++) {
         request_snapshot(&f, request, 0);
@@ -250,8 +250,8 @@ static void await_spare_segments(const struct node_fixture *f)
 }
 
 /*
- * A full disk fails the pending request. Once space is available, the next request succeeds
- * immediately.
+ * A pending snapshot request fails if the disk is full. Once space is available, the next request
+ * succeeds immediately.
  */
 Test(snapshot_orders, full_disk_is_reported)
 {

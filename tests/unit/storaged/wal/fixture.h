@@ -60,7 +60,10 @@ static inline struct log_state wal_fixture_state(struct log_store *store)
     return state;
 }
 
-/* Stages an entry of `len` bytes whose contents are derived from `index`. */
+/*
+ * Adds an entry of `len` bytes to the log store's pending writes without syncing. The entry's
+ * contents are derived from `index`.
+ */
 static inline void wal_fixture_put(struct log_store *store, raft_index index, size_t len)
 {
     static char text[1 << 15];

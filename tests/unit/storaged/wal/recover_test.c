@@ -193,7 +193,7 @@ Test(wal_recover, a_file_truncated_after_the_last_batch_is_extended)
     (void)wal_fixture_make_log(f.dir, 20, 100);
     find_last_batch(f.dir, &sequence, &offset);
     fd = wal_fixture_open_file(f.dir, sequence, O_RDWR);
-    /* Truncate within the padding, so the batch stays intact. */
+    /* Truncate the file within the padding after the last batch, so that the batch stays intact. */
     cr_assert(ftruncate(fd, (off_t)(offset + 300)) == 0);
     (void)close(fd);
     store = wal_fixture_open(f.dir, &report);
@@ -269,8 +269,8 @@ Test(wal_recover, a_random_bit_never_changes_what_is_read)
         rc = wal_fixture_open_with(copy, true, NULL, &store, NULL, &err);
         if (rc == MS_OK) {
             /*
-             * The bit was in padding, in unused space, or in the last batch, which now appears
-             * torn.
+             * Recovery succeeded, so the flipped bit was in padding, in unused space, or in the
+             * last batch, which now looks like a torn write.
              */
             cr_assert_geq(wal_fixture_state(store).last_index, 21);
             wal_fixture_check(store);

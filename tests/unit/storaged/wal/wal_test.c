@@ -51,7 +51,8 @@ Test(wal, the_segment_size_can_change_between_opens)
     options.directory = f.dir;
     (void)wal_fixture_make_log(f.dir, 10, 1000);
     cr_assert_eq(wal_open(&options, &store, NULL, &err), MS_OK, "%s", err.text);
-    wal_fixture_put(store, 11, 30000); /* Together, these entries exceed the old segment size. */
+    /* Together, these entries exceed the segment size that the WAL had when it was last open. */
+    wal_fixture_put(store, 11, 30000);
     wal_fixture_put(store, 12, 30000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     wal_fixture_put(store, 13, 30000);
@@ -100,8 +101,9 @@ Test(wal, segments_grow_to_fit_an_oversized_entry)
 /* ---- full and failing disks ------------------------------------------------------------------ */
 
 struct fake_disk {
-    bool full;         /* Allocating a new file fails with ENOSPC. */
-    bool short_writes; /* Each write transfers only half of its data, even for a single block. */
+    bool full; /* If true, allocating a new file fails with ENOSPC. */
+    /* If true, each write transfers only half of its data, even for a single block. */
+    bool short_writes;
     /* Number of the write to turn into a torn write, or -1 for none. All later writes fail. */
     long fail_at;
     long writes;
@@ -126,7 +128,7 @@ static ssize_t fake_write_at(void *ctx, int fd, const void *data, size_t len, of
         len = len / 2 / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES;
         len = len == 0 ? WAL_BLOCK_BYTES : len;
     } else if (disk->short_writes && now % 2 == 0) {
-        /* Less than a block was written, so the block must be written again. */
+        /* Report that less than a block was written, so that the WAL must write the block again. */
         return (ssize_t)len / 2;
     }
     return pwrite(fd, data, len, offset);
@@ -205,7 +207,10 @@ Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
             } else if (rc == MS_EAGAIN && log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
                 struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-                /* The entry is still staged, so retry the sync without appending it again. */
+                /*
+                 * The log store still holds the unsynced entry, so retry the sync without appending
+                 * the entry again.
+                 */
                 cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1);
                 log_store_service(store);
                 rc = log_store_sync(store, NULL);
@@ -237,7 +242,11 @@ Test(wal, a_failed_sync_is_not_retried)
     cr_assert_eq(wal_fixture_open_with(f.dir, true, &io, &store, NULL, NULL), MS_OK);
     wal_fixture_put(store, 1, 10);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-    disk.fail_at = 0; /* With direct I/O, the write is also the sync. */
+    /*
+     * With direct I/O, the write itself makes the data durable, so there is no separate sync to
+     * fail.
+     */
+    disk.fail_at = 0;
     disk.sync_errno = EIO;
     wal_fixture_put(store, 2, 10);
     cr_assert_eq(log_store_sync(store, &err), MS_EIO);
@@ -294,7 +303,7 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     }
     /*
      * A few more entries still fit. After that, the sync returns MS_EAGAIN and the last entry stays
-     * staged.
+     * in the log store's pending writes.
      */
     while (rc == MS_OK) {
         wal_fixture_put(store, ++last, 1000);

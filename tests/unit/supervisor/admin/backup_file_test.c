@@ -206,7 +206,10 @@ Test(backup_file, invalid_paths_are_rejected)
                  MS_ENOENT, "%s", err.text);
 }
 
-/* Kills the process halfway through the copy. The file has no name yet, so nothing remains. */
+/*
+ * Kills the process halfway through the copy. The backup file has no directory entry yet, so
+ * nothing remains.
+ */
 static bool die_half_way(void *ctx, uint64_t done_bytes)
 {
     (void)ctx;

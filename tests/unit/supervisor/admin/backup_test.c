@@ -70,7 +70,10 @@ Test(admin_backup, snapshot_uses_local_state)
     stop();
 }
 
-/* The file must include all committed entries, be complete, and never replace an existing file. */
+/*
+ * The backup file must be complete and include all committed entries. It must never replace an
+ * existing file.
+ */
 Test(admin_backup, node_writes_file_for_plain_client)
 {
     char expected[256];
@@ -154,7 +157,10 @@ Test(admin_backup, storaged_error_is_reported)
     stop();
 }
 
-/* The descriptor arrives with the first byte of the response, and the connection remains usable. */
+/*
+ * The backup's file descriptor arrives with the first byte of the response, and the admin
+ * connection remains usable.
+ */
 Test(admin_backup, metastorectl_gets_a_descriptor)
 {
     union {

@@ -25,7 +25,11 @@ __attribute__((no_sanitize("address", "undefined"))) void *calloc(size_t count, 
     }
     memory = reallocarray(NULL, count, size);
     if (memory != NULL) {
-        explicit_bzero(memory, count * size); /* The compiler could turn memset() into calloc(). */
+        /*
+         * Avoid memset(), because the compiler could combine it with the preceding allocation into
+         * a call to calloc().
+         */
+        explicit_bzero(memory, count * size);
     }
     return memory;
 }

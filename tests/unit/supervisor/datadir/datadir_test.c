@@ -85,7 +85,10 @@ Test(datadir, is_created_with_parents_and_mode_0700)
     make(); /* Opening an existing directory also succeeds. */
 }
 
-/* A recreated directory gets a new data id, even at the same path. */
+/*
+ * A recreated data directory gets a new data id (the directory's unique identifier), even at the
+ * same path.
+ */
 Test(datadir, data_id_is_stable_until_recreated)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -219,7 +222,10 @@ Test(datadir, regular_file_as_node_dir_is_rejected)
     expect_error(MS_EIO, config.node_dir);
 }
 
-/* A crash between the write and the rename leaves the temporary file, which must be ignored. */
+/*
+ * A crash between writing the temporary identity file and renaming it leaves that file behind. The
+ * file must be ignored.
+ */
 Test(datadir, a_left_over_temporary_identity_is_ignored)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -237,7 +243,10 @@ Test(datadir, a_left_over_temporary_identity_is_ignored)
     make();
 }
 
-/* After a supervisor is killed, its workers hold the lock until they have exited. */
+/*
+ * After a supervisor is killed, its workers hold the lock on the data directory until they have
+ * exited.
+ */
 Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini = clean_up)
 {
     struct datadir d;
@@ -262,7 +271,10 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
     cr_assert_eq(waitpid(supervisor, NULL, 0), supervisor);
 }
 
-/* The in-use marker must persist, so that the loss of the entire log is detected. */
+/*
+ * The marker that records that the data directory has been used must persist, so that the loss of
+ * the entire log is detected.
+ */
 Test(datadir, in_use_marker_persists)
 {
     struct datadir d;

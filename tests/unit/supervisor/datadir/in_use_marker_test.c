@@ -1,5 +1,6 @@
 /*
- * Tests for the in-use marker. In particular, a stalled disk must not block the event loop.
+ * Tests for the in-use marker, which records in the identity file that the data directory has been
+ * used. In particular, writing the marker to a stalled disk must not block the event loop.
  */
 #include "supervisor/datadir/in_use_marker.h"
 
@@ -122,7 +123,8 @@ static void on_tick(uv_timer_t *timer)
 {
     struct marker_fixture *f = timer->data;
 
-    in_use_marker_write(&f->marker); /* Repeat the call on every tick, as the supervisor does. */
+    /* Call in_use_marker_write() again on every tick, as the supervisor does. */
+    in_use_marker_write(&f->marker);
     if (++f->ticks == 5) {
         (void)uv_close((uv_handle_t *)timer, NULL);
         set_stalled(false);

@@ -41,7 +41,9 @@ Test(liveness, pong_for_another_ping_is_ignored)
     cr_assert_eq(liveness_unresponsive_ms(&l, at_ms(110)), 0);
 }
 
-/* If the supervisor itself was suspended, a missing PONG does not indicate a hung worker. */
+/*
+ * If the supervisor itself was suspended, a missing PONG response does not indicate a hung worker.
+ */
 Test(liveness, restart_resets_ping_age)
 {
     struct liveness l;

@@ -166,7 +166,7 @@ Test(restart_policy, kill_before_ready_backs_off_without_counting)
         cr_assert_eq(decision.delay_ms, expected[i], "death %zu: %ju", i,
                      (uintmax_t)decision.delay_ms);
     }
-    /* Reaching READY once resets the backoff. */
+    /* A worker that reaches READY once has its restart backoff reset. */
     cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
     cr_assert_eq(after(&f, DEATH_EXTERNAL, false, 0).delay_ms, 10);
 }
@@ -235,8 +235,8 @@ Test(restart_policy, cannot_run_ends_the_node)
 }
 
 /*
- * An operator will eventually fix the missing file, so these exits do not count toward the restart
- * limit.
+ * A worker may exit with "cannot run" because a file is missing. An operator will eventually fix
+ * the file, so these exits do not count toward the restart limit.
  */
 Test(restart_policy, recoverable_cannot_run_is_retried)
 {

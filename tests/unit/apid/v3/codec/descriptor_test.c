@@ -130,7 +130,10 @@ Test(v3_descriptor, symbols_resolve_to_files)
     }
 }
 
-/* As with protoc, the descriptor has a number, a label, a type and an explicit oneof_index of 0. */
+/*
+ * As in protoc's output, the field descriptor has a number, a label, a type and an explicit
+ * oneof_index of 0.
+ */
 Test(v3_descriptor, field_descriptor_matches_protoc)
 {
     const struct v3_file_descriptor described = describe(v3_file_by_name(V3_TEXT("rpc.proto")));

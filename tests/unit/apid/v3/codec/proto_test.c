@@ -57,13 +57,19 @@ Test(v3_proto, last_duplicate_field_wins_and_messages_merge)
     struct v3_range_response range;
     struct v3_request_op op;
 
-    /* count 1, count 2, header { revision 5 }, header { raft_term 6 } */
+    /*
+     * The input has these fields, in order: count 1, count 2, header { revision 5 }, header {
+     * raft_term 6 }.
+     */
     cr_assert_eq(READ(&v3_proto, &v3_range_response_type,
                       "\x20\x01\x20\x02\x0a\x02\x18\x05\x0a\x02\x20\x06", &range),
                  MS_OK);
     cr_assert(range.count == 2 && range.header->revision == 5 && range.header->raft_term == 6);
 
-    /* The oneof is set to a range and then to a put. The put must not inherit the range's key. */
+    /*
+     * The input sets the oneof to a range request and then to a put request. The put must not
+     * inherit the range request's key.
+     */
     cr_assert_eq(READ(&v3_proto, &v3_request_op_type, "\x0a\x03\x0a\x01\x61\x12\x02\x20\x01", &op),
                  MS_OK);
     cr_assert(op.which == V3_REQUEST_PUT && op.request_put->prev_kv);

@@ -1,6 +1,6 @@
 /*
- * Tests that the descriptors match the message structs, and that paths resolve to the right
- * methods.
+ * Tests that the protobuf descriptors match the message structs, and that request paths resolve to
+ * the right gRPC methods.
  */
 #include "apid/v3/codec/schema.h"
 

@@ -22,13 +22,16 @@ static void start(const char *body, size_t body_bytes)
 
 #define START(literal) start((literal), sizeof(literal) - 1)
 
-/* Starts a call. Each test runs in its own process and makes one call. */
+/* Starts a gRPC call. Each test runs in its own process and makes one call. */
 static void call(const char *path)
 {
     cr_assert_gt(http2_request(&client, "POST", path, true), 0);
 }
 
-/* Like http2_expect(), but for bytes that may include NUL. The log is not cleared. */
+/*
+ * Like http2_expect(), but for bytes that may include NUL. Unlike that function, does not clear the
+ * client's log.
+ */
 static void expect_bytes(const void *bytes, size_t len_bytes)
 {
     const struct ms_instant begun = ms_clock_now();
@@ -108,7 +111,10 @@ Test(grpc, call_without_hasleader_waits_for_a_leader)
     EXPECT("(\0\0\0\0\6\n\4\x10\1\x18\7)");
 }
 
-/* A put that only sets a value uses the smaller MS_COMMAND_PUT. */
+/*
+ * A put that only sets a value is proposed as MS_COMMAND_PUT, which has a smaller encoding than a
+ * general operation.
+ */
 Test(grpc, plain_put_uses_the_put_command)
 {
     struct ms_command command;
@@ -204,7 +210,7 @@ Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
-    /* Act as if other calls had used up the decompression budget. */
+    /* Act as if other calls had used up the decompression budget of this event loop iteration. */
     fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
@@ -288,8 +294,8 @@ Test(grpc, renewals_are_pipelined_and_responses_stay_in_order)
 }
 
 /*
- * The client sends far more than a stream may buffer. Flow control delays it, and no request is
- * rejected.
+ * The client sends far more data than the server may buffer for one stream. Flow control slows the
+ * client down, and no request is rejected.
  */
 Test(grpc, fast_client_is_slowed_by_flow_control)
 {
@@ -377,7 +383,10 @@ Test(grpc, stream_reset_ends_the_call)
 
 /* ---- long-lived streams ---- */
 
-/* Publishes a Raft status in which there has been no leader for since_ms. */
+/*
+ * Writes a Raft status to the status page that says there has been no leader for since_ms
+ * milliseconds.
+ */
 static void lose_leader(uint64_t since_ms)
 {
     static struct ms_raft_status status;
@@ -395,7 +404,8 @@ Test(grpc, health_watch_reports_changes)
     lose_leader(0);
     EXPECT("(\0\0\0\0\2\x08\2)"); /* NOT_SERVING */
     fixture_status(1, 1);
-    EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)"); /* Each change is reported once. */
+    /* Each change of the serving status is reported exactly once. */
+    EXPECT("(\0\0\0\0\2\x08\2)(\0\0\0\0\2\x08\1)");
     fixture.apid.v3.is_draining = true;
     EXPECT("[grpc-status=14 grpc-message=etcdserver: server stopped ]end");
 }
@@ -500,7 +510,7 @@ Test(grpc, health_watch_reports_an_outage)
 
 Test(grpc, canceling_a_nonexistent_downgrade_succeeds)
 {
-    START("\0\0\0\0\2\x08\2"); /* The action is CANCEL. */
+    START("\0\0\0\0\2\x08\2"); /* A Downgrade request with the action CANCEL. */
     fixture_status(1, 1);
     call("/etcdserverpb.Maintenance/Downgrade");
     EXPECT("3.6.0)[grpc-status=0 ]end");
@@ -556,7 +566,8 @@ Test(grpc, snapshot_is_streamed_with_its_sha256)
     start_snapshot();
     expect_read(&read, 0);
     send_chunk(&read, "abcd");
-    EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)"); /* Two bytes remain. */
+    /* The response reports that two bytes of the backup remain to be sent. */
+    EXPECT("\x10\2\x1a\4abcd\"\0053.6.0)");
     expect_read(&read, 4);
     send_chunk(&read, "ef");
     EXPECT("\x1a\2ef\"\0053.6.0)");
@@ -572,7 +583,10 @@ Test(grpc, a_snapshot_that_storaged_cannot_finish_ends_with_an_error)
 
     start_snapshot();
     expect_read(&read, 0);
-    /* storaged dies before the first chunk, so the request is sent again to its replacement. */
+    /*
+     * storaged dies before sending the first chunk, so apid sends the request again to the next
+     * storaged process.
+     */
     fixture_link_storaged();
     expect_read(&read, 0);
     send_chunk(&read, "abcd");

@@ -31,7 +31,10 @@ static void send_event(enum ms_offline_kind kind, int status, const char *text)
     (void)ms_offline_send_response(MS_FD_CONTROL, &event, NULL);
 }
 
-/* Main loop of the fake helper. The file name in each request selects the behavior. */
+/*
+ * Main loop of the fake offline helper process. The file name in each request selects how the
+ * helper behaves.
+ */
 static int work(void)
 {
     struct ms_err err;
