@@ -36,9 +36,9 @@ void election_start(struct election *election, enum election_history history, st
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
     }
     /*
-     * A node that was the leader before the restart campaigns without waiting, and so does the
-     * first member of a new cluster. In both cases, no other node will campaign before the election
-     * timeout.
+     * Start an election immediately if this node was the leader when raftd last stopped, or if it
+     * is the first member of a new cluster. In both cases, no other node will campaign before the
+     * election timeout.
      */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);

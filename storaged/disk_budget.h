@@ -181,8 +181,9 @@ bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
- * Returns true if a snapshot much larger than the current state may exist. Such a snapshot is kept,
- * and sent to followers, as long as the log still contains the entries that follow the snapshot.
+ * Returns true if deletes may have made the state much smaller than a snapshot on disk. Such a
+ * snapshot is kept, and sent to followers, as long as the log still contains the entries that
+ * follow the snapshot.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);

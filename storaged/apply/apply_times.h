@@ -4,8 +4,8 @@
  *
  * Each lease stores the log index of its last renewal. A storaged that restarts within the same
  * leadership term uses the age of that index to restore the lease's timer. Ages are underestimated
- * by a few percent, so a lease may expire late but never early. Most of storaged's downtime is not
- * counted, because clients cannot renew leases during it.
+ * by a few percent, so a lease may expire late but never early. Clients cannot renew leases while
+ * storaged is down, so an outage adds at most APPLY_TIMES_GAP_MAX_MS to an age.
  */
 #ifndef METASTORE_STORAGED_APPLY_APPLY_TIMES_H
 #define METASTORE_STORAGED_APPLY_APPLY_TIMES_H

@@ -90,7 +90,8 @@ static int copy_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     (void)name;
     if (name_bytes != SESSIONS_NAME_BYTES) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "a result body record has an invalid name length");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "a response stored in a client session has an invalid record name");
     }
     copy->found = true;
     return ms_result_bytes(copy->out, value, value_bytes);
@@ -245,7 +246,8 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     (void)value;
     if (name_bytes != SESSIONS_NAME_BYTES || value_bytes == 0 || value_bytes > SESSIONS_BODY_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "a result body record has an invalid length");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "a response stored in a client session has an invalid length");
     }
     at = decode_name(name);
     session = sessions_get(sessions, at.client_id);

@@ -44,8 +44,8 @@
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
- * Once 1/ESTIMATE_AFTER_DIVISOR of the time limit has passed, a copy is abandoned if it is too slow
- * to finish in time.
+ * Writing the shutdown checkpoint has a time limit. After 1/ESTIMATE_AFTER_DIVISOR of that time,
+ * the write is abandoned if it is too slow to finish within the limit.
  */
 #define ESTIMATE_AFTER_DIVISOR 8
 

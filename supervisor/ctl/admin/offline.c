@@ -58,14 +58,14 @@ static int next_event(const struct offline *offline, const struct offline_events
 
     while (poll(wait, 2, -1) < 0) {
         if (errno != EINTR) {
-            return ms_err_set(err, MS_EIO, errno, "cannot wait for the offline helper");
+            return ms_err_set(err, MS_EIO, errno, "cannot wait for the storage subprocess");
         }
     }
     if (wait[1].revents != 0) {
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
     }
     rc = ms_offline_receive_response(offline->fd, out, err);
-    return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the offline helper process died") : rc;
+    return rc == MS_EPEER ? ms_err_set(err, MS_EPEER, 0, "the storage subprocess died") : rc;
 }
 
 int offline_run(struct offline *offline, const struct ms_offline_request *request, int file_fd,
