@@ -31,7 +31,7 @@ static void check_disk(struct health *health, uint64_t waits_ms)
 
     if (stalled && !health->log_stalled) {
         ms_log(MS_LOG_WARN, "the log disk is stalled: this node cannot persist writes",
-               MS_F_U64("waits_ms", waits_ms));
+               MS_F_U64("waited_ms", waits_ms));
     } else if (!stalled && health->log_stalled) {
         ms_log_plain(MS_LOG_INFO, "the log disk is no longer stalled");
     }

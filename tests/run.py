@@ -122,6 +122,7 @@ class Unittest(Job):
 
     def count(self, status, text):
         self.skips = re.findall(r"\.\.\. skipped ['\"](.*)['\"]$", text, re.MULTILINE)
+        self.skips += re.findall(r"\.\.\. (expected failure)$", text, re.MULTILINE)
         self.failed = len(set(re.findall(r"^(?:FAIL|ERROR): (\w+ \(\S+\))", text, re.MULTILINE)))
         total = re.findall(r"^Ran (\d+) tests?", text, re.MULTILINE)
         self.passed = max(0, int(total[-1]) - len(self.skips) - self.failed) if total else 0
@@ -143,8 +144,9 @@ class Criterion(Job):
 
     def count(self, status, text):
         # Criterion also prints SKIP for the tests that --filter excludes.
-        skips = re.findall(r"^\[SKIP\] \S+: (.*)", text, re.MULTILINE)
-        self.skips = [reason for reason in skips if reason != "Test is disabled"]
+        skips = re.findall(r"^\[SKIP\] (\w+)::(\w+): (.*)", text, re.MULTILINE)
+        self.skips = [reason for suite, name, reason in skips
+                      if fnmatch.fnmatchcase(f"{suite}/{name}", f"{self.suite}/{self.pattern}")]
         self.skips += re.findall(r"^SKIP: (.*)", text, re.MULTILINE)
         self.passed = len(re.findall(r"^\[PASS\] ", text, re.MULTILINE))
         self.failed = len(set(re.findall(r"^\[FAIL\] (\S+):", text, re.MULTILINE)))
@@ -165,7 +167,7 @@ SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
 
 
 def sources(pattern):
-    return [path for path in sorted(glob.glob(pattern, recursive=True)) if WITH_ROCKSDB or "rocks" not in path]
+    return sorted(glob.glob(pattern, recursive=True))
 
 
 def setting(name, default):
@@ -191,7 +193,7 @@ def rocksdb_system_jobs():
     jobs = [Criterion(f"tests/system/{suite}_test.c", suffix="@rocksdb", suite=suite,
                       env=state | {"MS_TEST_RAFT_LOG": "rocksdb"}) for suite in ROCKSDB_SUITES]
     jobs.append(Criterion("tests/system/log_repair_test.c", suffix="@rocksdb", env=state))
-    return [job.skip_if(not WITH_ROCKSDB, "this build does not include RocksDB") for job in jobs]
+    return jobs
 
 
 def compatibility_jobs():
@@ -256,6 +258,9 @@ def plan(quick):
     stress = [Step(os.path.basename(path)[:-2], f"{BUILD}/{path[:-2]}", exclusive=True)
               for path in sources("tests/stress/*.c")]
     jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers)
+    for job in jobs:
+        needs_rocksdb = "rocks" in job.name or job.name == "cluster@mixed"
+        job.skip_if(needs_rocksdb and not WITH_ROCKSDB, "this build does not include RocksDB")
     return [job for job in jobs if job.quick or not quick]
 
 

@@ -13,6 +13,7 @@ CRITERION_SAMPLE = """
 #include <stdlib.h>
 Test(good, passes) { cr_assert(true); }
 Test(good, is_skipped) { cr_skip("needs root"); }
+Test(bad, is_disabled, .disabled = true) { cr_assert(false); }
 Test(bad, fails) { cr_assert(false); }
 Test(bad, crashes) { abort(); }
 """
@@ -22,6 +23,8 @@ import unittest
 class Sample(unittest.TestCase):
     def test_passes(self): pass
     def test_fails(self): self.fail()
+    @unittest.expectedFailure
+    def test_is_known_to_fail(self): self.fail()
     @unittest.skip("needs root")
     def test_is_skipped(self): pass
 """
@@ -70,7 +73,7 @@ class Runner(unittest.TestCase):
         source = self.write(f"{self.dir}/sample_test.c", CRITERION_SAMPLE)
         subprocess.run([os.environ.get("CC", "cc"), source, "-lcriterion", "-o", source[:-2]], check=True)
         self.check(run.Criterion("sample_test.c", self.dir), False,
-                   "skipped 1: needs root", "Passing: 1 | Failing: 2 | Crashing: 1 | Skipped: 1")
+                   "skipped 1: needs root", "Passing: 1 | Failing: 2 | Crashing: 1 | Skipped: 2")
         self.check(run.Criterion("sample_test.c", self.dir, suite="good"), True,
                    "Passing: 1 | Failing: 0 | Crashing: 0 | Skipped: 1")
         self.check(run.Criterion("sample_test.c", self.dir, suite="misspelled"), False)

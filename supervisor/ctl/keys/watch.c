@@ -154,7 +154,7 @@ int ctl_history(struct command_context *ctx, struct ms_err *err)
         }
     } while (rc == MS_EAGAIN);
     if (rc == MS_OK && history.shown == 0) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has no history since revision %" PRIu64,
+        rc = ms_err_set(err, MS_ENOENT, 0, "key %s has not changed since revision %" PRIu64,
                         ctx->arguments->operands[0], history.oldest);
     }
     return rc;
