@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "common/queue.h"
 #include "raftd/core/raft.h"
 
 /* Data of at least this size is queued by reference instead of being copied. */
@@ -21,8 +22,7 @@ struct peer_segment;
 
 struct peer_queue {
     const struct raft_alloc *alloc; /* Borrowed. */
-    struct peer_segment *head;
-    struct peer_segment *tail;
+    struct ms_queue segments;
     struct peer_segment *spare; /* An empty chunk kept for reuse, or NULL. */
     size_t bytes;               /* Total bytes queued. */
 };
@@ -34,7 +34,7 @@ struct peer_queue_mark {
     size_t bytes;
 };
 
-/* Initializes an empty queue. `alloc` must outlive the queue. */
+/* Initializes an empty queue. `alloc` must outlive the queue, which must not be moved. */
 void peer_queue_init(struct peer_queue *queue, const struct raft_alloc *alloc);
 
 /* Discards all queued data and frees the queue's memory. */
