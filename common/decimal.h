@@ -15,7 +15,8 @@
 bool ms_decimal_parse(const char *text, size_t len_bytes, uint64_t *out);
 
 /*
- * Writes the digits of value, at most 20, to dst without a terminating NUL. Returns their number.
+ * Writes `value` in decimal to dst, without a terminating NUL. Returns the number of digits, which
+ * is at most 20.
  */
 size_t ms_decimal_format(uint64_t value, char *dst);
 

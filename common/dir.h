@@ -20,15 +20,19 @@
 #include "common/err.h"
 
 struct ms_dir {
-    const char *name; /* The current entry. Valid until the next call on this struct. */
-    int fd;           /* The directory, for calls such as fstatat(). */
-    int error;        /* errno of a failure to open or read the directory, or 0. */
+    /*
+     * Name of the current directory entry. Valid until this struct is next passed to an ms_dir
+     * function.
+     */
+    const char *name;
+    int fd;    /* Descriptor of the directory, for calls such as fstatat(). */
+    int error; /* errno of a failure to open or read the directory, or 0. */
     DIR *stream;
 };
 
 /*
  * Opens the directory `path`, relative to at_fd as in openat(). Pass "." to list at_fd itself. On
- * failure, the result has `error` set and yields no entries, and closing it is optional.
+ * failure, the returned struct has its `error` field set, yields no entries and need not be closed.
  */
 struct ms_dir ms_dir_open(int at_fd, const char *path);
 
@@ -36,8 +40,8 @@ struct ms_dir ms_dir_open(int at_fd, const char *path);
 bool ms_dir_next(struct ms_dir *dir);
 
 /*
- * Closes the directory. Returns rc if it is already an error. Otherwise returns MS_EIO if the
- * directory could not be opened or read. label names the directory in the error message.
+ * Closes the directory. If the `rc` argument is an error, returns rc. Otherwise returns MS_EIO if
+ * the directory could not be opened or read. `label` names the directory in the error message.
  */
 int ms_dir_close(struct ms_dir *dir, int rc, const char *label, struct ms_err *err);
 

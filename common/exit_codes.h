@@ -14,7 +14,7 @@ enum ms_exit {
     /* The exit codes below are used only by worker processes. */
     MS_EXIT_INTERNAL = 70, /* internal error; the restart counts against --restart-intensity */
     MS_EXIT_ORPHANED = 71, /* the supervisor has exited */
-    /* a log write or fsync failed; the restarted worker rereads the log from disk */
+    /* a write or fsync of the Raft log failed; the restarted worker rereads the log from disk */
     MS_EXIT_DISK = 72,
     /* storaged only: the memory engine's files were removed; the restarted worker rebuilds them */
     MS_EXIT_MEMORY = 73,

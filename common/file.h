@@ -14,12 +14,12 @@
  * descriptor, or -1 with errno set.
  *
  * A directory fails with EISDIR. A FIFO, socket or device fails with EISNAM ("Is a named type
- * file"), because opening it could block forever.
+ * file"), because opening such a file could block forever.
  */
 int ms_file_open(int dir_fd, const char *name, int flags);
 
 /*
- * Returns true if path exists and is not a regular file, so that reading it could block forever.
+ * Returns true if `path` exists and is not a regular file. Reading such a file could block forever.
  * Use this check before passing a path to a library that opens the file itself.
  */
 bool ms_file_is_special(const char *path);
@@ -28,8 +28,8 @@ bool ms_file_is_special(const char *path);
 void ms_file_close(int fd);
 
 /*
- * Reads len_bytes at offset. Returns the number of bytes read, which is smaller only at end of
- * file, or -1 with errno set.
+ * Reads len_bytes at `offset`. Returns the number of bytes read, or -1 with errno set. Fewer than
+ * len_bytes are read only at the end of the file.
  */
 ssize_t ms_file_read_at(int fd, void *dst, size_t len_bytes, off_t offset);
 

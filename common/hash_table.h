@@ -6,9 +6,9 @@
  * same hash, and the caller compares the keys.
  *
  * A key that a client can choose must be hashed with ms_hash_table_hash(). Otherwise the client
- * could send keys that all collide and make every lookup linear (hash flooding). That hash differs
- * between tables and between runs, so nothing that is replicated or persisted may depend on a hash
- * value or on the order of iteration.
+ * could send keys that all collide and make every lookup linear (hash flooding). The result of
+ * ms_hash_table_hash() differs between tables and between runs, so nothing that is replicated or
+ * persisted may depend on a hash value or on the order of iteration.
  */
 #ifndef METASTORE_COMMON_HASH_TABLE_H
 #define METASTORE_COMMON_HASH_TABLE_H
@@ -85,8 +85,8 @@ void ms_hash_table_remove(struct ms_hash_table *table, struct ms_hash_node *node
 struct ms_hash_node *ms_hash_table_find(const struct ms_hash_table *table, uint64_t hash);
 
 /*
- * Calls `visit` for each node in an unpredictable order. `visit` must not modify the table. It may
- * free the node only if the caller calls ms_hash_table_fini() right after this function.
+ * Calls `visit` for each node in an unpredictable order. `visit` must not modify the table. `visit`
+ * is allowed to free the node only if ms_hash_table_fini() is called right after this function.
  */
 void ms_hash_table_each(const struct ms_hash_table *table,
                         void (*visit)(void *ctx, struct ms_hash_node *node), void *ctx);
@@ -94,7 +94,8 @@ void ms_hash_table_each(const struct ms_hash_table *table,
 /* ---- tables keyed by a 64-bit id ---- */
 
 struct ms_id_node {
-    struct ms_hash_node link; /* Pass this to ms_hash_table_add() and ms_hash_table_remove(). */
+    /* Pass this node to ms_hash_table_add() and ms_hash_table_remove(). */
+    struct ms_hash_node link;
     uint64_t id;
 };
 

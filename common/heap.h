@@ -15,12 +15,13 @@
 
 struct ms_heap_node {
     uint64_t key; /* set by the caller; the node with the lowest key comes first */
-    size_t index; /* position in ms_heap.nodes */
+    size_t index; /* index of this node in the ms_heap.nodes array */
 };
 
 /* A zeroed struct is an empty heap. */
 struct ms_heap {
-    struct ms_heap_node **nodes; /* owned; callers may iterate over it */
+    /* owned array of node pointers; callers are allowed to iterate over it */
+    struct ms_heap_node **nodes;
     size_t count;
     size_t capacity;
     /*
@@ -35,8 +36,8 @@ struct ms_heap {
 void ms_heap_fini(struct ms_heap *heap);
 
 /*
- * Allocates space for count nodes, so that ms_heap_add() cannot fail until the heap holds that
- * many. Returns MS_ENOMEM on failure.
+ * Allocates space for `count` nodes, so that ms_heap_add() cannot fail while the heap holds fewer
+ * nodes. Returns MS_ENOMEM on failure.
  */
 int ms_heap_reserve(struct ms_heap *heap, size_t count);
 

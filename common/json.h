@@ -19,7 +19,7 @@
 
 /* Selects which characters are escaped. The output of every style decodes to the same string. */
 enum ms_json_style {
-    MS_JSON_MINIMAL,  /* quotes, backslashes and C0 control characters, as JSON requires */
+    MS_JSON_MINIMAL,  /* escapes quotes, backslashes and C0 control characters, as JSON requires */
     MS_JSON_WITH_DEL, /* like MS_JSON_MINIMAL, but also escapes DEL */
     /*
      * like MS_JSON_WITH_DEL, but also escapes C1 control characters and invalid bytes; a newline

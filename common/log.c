@@ -47,7 +47,7 @@ static struct {
     const char *process;
     enum ms_log_format format;
     _Atomic int level;
-    _Atomic uint64_t lost; /* dropped lines that have not been reported yet */
+    _Atomic uint64_t lost; /* number of dropped log lines that have not been reported yet */
 } log_state = {.process = "metastore", .format = MS_LOG_TEXT, .level = MS_LOG_INFO};
 
 void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_level level)
@@ -149,7 +149,7 @@ static void put_escaped(struct line *line, const char *text)
         char escape[MS_JSON_ESCAPED_BYTES(1)];
 
         if (valid_bytes == 0 && line->format != MS_LOG_JSON) {
-            /* Unlike JSON, logfmt can show the value of an invalid byte. */
+            /* In logfmt, write an invalid byte as a hexadecimal escape. JSON has no such escape. */
             (void)snprintf(escape, sizeof(escape), "\\x%02x", (unsigned)(uint8_t)*text);
             put_text(line, escape);
         } else {
@@ -264,15 +264,16 @@ static void put_line_suffix(struct line *line)
 }
 
 /*
- * Returns true if a write to standard error would not block. Another process may fill the pipe
- * after this check, in which case the write blocks briefly. O_NONBLOCK would prevent that, but it
- * would affect every process that shares standard error, including the user's shell.
+ * Returns true if a write to standard error would not block. The write can still block briefly if
+ * another process fills the pipe after this check. O_NONBLOCK would prevent the blocking, but the
+ * flag would affect every process that shares standard error, including the user's shell.
  */
 static bool stderr_is_writable(void)
 {
     struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
 
-    return poll(&out, 1, 0) != 0; /* on a poll error, let the write itself fail */
+    /* if poll() fails, report standard error as writable and let the write fail instead */
+    return poll(&out, 1, 0) != 0;
 }
 
 /* Formats and writes one line. Returns false, without writing, if the write would block. */
@@ -325,7 +326,9 @@ void ms_log_write(enum ms_log_level level, const char *msg, const struct ms_log_
     if (!write_line(level, msg, fields, field_count)) {
         (void)atomic_fetch_add(&log_state.lost, 1);
     }
-    /* restore errno, because callers may log after a failed call and before checking errno */
+    /*
+     * restore errno, because a caller might log between a failed system call and its check of errno
+     */
     errno = saved_errno;
 }
 

@@ -30,13 +30,18 @@ struct ms_queue {
 #define MS_QUEUE_FIRST(queue, type, member) \
     ((type *)ms_queue_owner_or_null(ms_queue_first(queue), offsetof(type, member)))
 
-/* Declares `item` and loops over the queue's structs in order. The body must not remove `item`. */
+/*
+ * Declares the variable `item` and loops over the queue's structs in order. The loop body must not
+ * remove `item` from the queue.
+ */
 #define MS_QUEUE_FOR_EACH(item, queue, type, member)                          \
     for (type *item = MS_QUEUE_FIRST(queue, type, member); item != NULL;      \
          item = ms_queue_owner_or_null(ms_queue_next((queue), &item->member), \
                                        offsetof(type, member)))
 
-/* Returns the address offset_bytes before node, or NULL if node is NULL. Used by the macros above.
+/*
+ * Returns the address that is offset_bytes before `node`, or NULL if `node` is NULL. This is a
+ * helper for MS_QUEUE_FIRST() and MS_QUEUE_FOR_EACH().
  */
 static inline void *ms_queue_owner_or_null(struct ms_queue_node *node, size_t offset_bytes)
 {

@@ -20,7 +20,8 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_
 
 /*
  * Maps the whole memfd. The caller keeps fd and must munmap() the mapping with size_bytes. Returns
- * MS_ECORRUPT if fd is not sealed or has a different size, because an access could then fault.
+ * MS_ECORRUPT if the memfd is not sealed or its size differs from size_bytes. Accessing such a
+ * memfd could fault.
  */
 int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err);
 

@@ -2,9 +2,9 @@
  * ThreadSanitizer annotations for memory that passes between threads through a library's work
  * queue.
  *
- * The queue synchronizes the two threads, but ThreadSanitizer cannot observe that when the library
- * is not instrumented. These functions add a release/acquire pair, at the cost of one instruction
- * on each side.
+ * The queue synchronizes the two threads, but ThreadSanitizer cannot observe this synchronization
+ * when the library is not instrumented. These functions add a release/acquire pair, at the cost of
+ * one instruction on each side.
  */
 #ifndef METASTORE_COMMON_TSAN_ANNOTATIONS_H
 #define METASTORE_COMMON_TSAN_ANNOTATIONS_H

@@ -18,7 +18,8 @@ size_t ms_utf8_sequence(const uint8_t *data, size_t len_bytes)
         return 0;
     }
     /*
-     * The range of the second byte excludes overlong forms, surrogates and values above U+10FFFF.
+     * Restrict the range of the second byte, to reject overlong forms, surrogates and values above
+     * U+10FFFF.
      */
     if (lead == 0xe0) {
         low = 0xa0;

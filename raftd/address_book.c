@@ -5,9 +5,9 @@
  *        0    8  conf_index of the sender's membership
  *        8    .  peer URL, a zero byte, client URLs
  *
- * Two members that have both moved to new peer URLs cannot reach each other. A node that is
- * connected to a moved member therefore sends a PEERS_CONTROL_ADDRESS_GOSSIP control message to all
- * other members, once per election timeout:
+ * Two members that have both moved to new peer URLs cannot reach each other. Other nodes must tell
+ * them the new URLs. A node that is connected to a moved member therefore sends a
+ * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout:
  *
  *        0    8  id of the moved member
  *        8    .  peer URL of the moved member
@@ -60,7 +60,7 @@ static struct member_address *address_for(struct address_book *book, node_id id)
 /*
  * Adds the URL that a member advertised to the `contacts` list, and returns the list's new length.
  * If the member knows a newer cluster configuration than this node, the advertised URL becomes the
- * member's primary URL. Otherwise it becomes the fallback URL.
+ * member's primary URL. Otherwise the advertised URL becomes the fallback URL.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -172,7 +172,10 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
     }
     address = address_for(book, from);
     if (address == NULL) {
-        /* All address slots are in use. A later membership change frees the stale slots. */
+        /*
+         * All address slots are in use. A later membership change frees the slots of former
+         * members.
+         */
         return MS_EDROPPED;
     }
     *address = advertised;
@@ -214,8 +217,8 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
         const struct member_address *address = find_address(book, conf->members[i].id);
 
         /*
-         * Gossip only about connected members. The address of a disconnected member may be stale
-         * and could overwrite a correct address.
+         * Send gossip only about connected members. The address of a disconnected member might be
+         * stale, and could overwrite a correct address on the receiver.
          */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
             peers_network_is_connected(book->network, address->id)) {

@@ -2,9 +2,9 @@
  * Address book: tracks the peer URLs and client URLs that members advertise.
  *
  * The membership alone is not enough. A lagging or new member must respond to a leader that is not
- * yet in its membership. A member may have moved away from its recorded URL. Client URLs are known
- * only to the member itself. The address book combines the membership and the advertised URLs into
- * the list of members that the peer transport connects to.
+ * yet in its membership. A member might no longer use the URL that the membership records. Client
+ * URLs are known only to the member itself. The address book combines the membership and the
+ * advertised URLs into the list of members that the peer transport connects to.
  */
 #ifndef METASTORE_RAFTD_ADDRESS_BOOK_H
 #define METASTORE_RAFTD_ADDRESS_BOOK_H
@@ -27,7 +27,8 @@ struct address_book {
     const struct admission *admission;
     char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
     struct member_address addresses[MS_STATUS_MEMBERS_MAX];
-    struct ms_instant gossip_at; /* Time at which to send the next address gossip. */
+    /* Time at which this node next tells the other members about changed peer URLs (gossip). */
+    struct ms_instant gossip_at;
 };
 
 /* Initializes an empty address book. network and admission must outlive it. */
@@ -59,8 +60,8 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
                                 size_t len_bytes);
 
 /*
- * Gossips the addresses of members that have moved, at most once per election timeout. Call it on
- * every tick.
+ * Sends the new peer URLs of members that have moved to the other members, at most once per
+ * election timeout. Call this function on every tick.
  */
 void address_book_send_gossip(struct address_book *book, struct ms_instant now);
 

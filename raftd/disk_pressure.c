@@ -9,8 +9,8 @@
 #include "common/log.h"
 
 /*
- * A follower that is low on disk space still accepts this many bytes of put commands, because a
- * later entry in the log may be a delete that frees space.
+ * A follower that is low on disk space still accepts this many bytes of put commands. It must
+ * accept those puts to reach a later log entry, which might be a delete that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -20,7 +20,7 @@ void disk_pressure_init(struct disk_pressure *disk, node_id self,
     *disk = (struct disk_pressure){.self = self, .network = network, .log = log};
 }
 
-/* Returns the position of a member in low_peers, or count if the member is not listed. */
+/* Returns a member's index in the low_peers array, or `count` if the member is not listed. */
 static size_t find(const struct disk_pressure *disk, node_id id)
 {
     size_t pos = 0;
@@ -49,8 +49,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if disk space at the given level blocks the quorum. That is the case when at least
- * one voter is at that level or worse, and the remaining connected voters do not form a quorum.
+ * Returns true if no quorum can be formed without a voter whose disk space is at `level` or worse.
+ * At least one voter must be at such a level, and only connected voters count toward the quorum.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -78,8 +78,8 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the best disk space level for which some quorum has every member at that level or better.
- * This node must be the leader.
+ * Returns the disk space level of the best available quorum. The level of a quorum is the level of
+ * its worst member. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)
@@ -149,7 +149,7 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
     if (append->index > basic.last_index) {
         /*
          * The MsgApp starts beyond the end of the local log. Let the core reject the message,
-         * because the leader needs that rejection.
+         * because the leader needs the rejection to find where the local log ends.
          */
         return false;
     }

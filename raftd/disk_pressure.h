@@ -1,14 +1,15 @@
 /*
  * Disk pressure: decides whether the local node and a quorum have enough disk space for a command.
  *
- * A follower that is low on disk space falls behind if the other voters form a quorum. If the
- * quorum depends on members that are low on space, the leader rejects commands that grow the store.
- * Otherwise those members would fill their disks, and not even a delete could be committed.
+ * If the other voters form a quorum, a follower that is low on disk space stops accepting entries
+ * and falls behind. If the quorum depends on members that are low on space, the leader rejects
+ * commands that grow the store. Otherwise those members would fill their disks, and not even a
+ * delete could be committed.
  *
  * A write stall is a temporary shortage of disk space that storaged resolves by itself. raftd
- * buffers nothing during the stall: the apids resend their proposals, and the leader resends its
- * entries. No log write is outstanding, so the disk is not reported as stalled. Reads, deletes and
- * lease renewals continue.
+ * buffers nothing during the stall. Instead, the apids later resend their proposals, and the leader
+ * resends its entries. A write stall is not reported as a stalled disk, because no log write is
+ * outstanding. Reads, deletes and lease renewals continue.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -30,17 +31,21 @@ struct disk_pressure {
     const struct peers_network *network;
     const struct log_client
         *log; /* Provides the disk space level and the write stall state that storaged reports. */
-    /* Peers that are low on or out of disk space. */
+    /* Peers whose disks are nearly full or full. */
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Best disk space level for which some quorum has every member at that level or better. Always
-     * MS_LOG_SPACE_OK unless this node is the leader.
+     * Disk space level of the best available quorum. The level of a quorum is the level of its
+     * worst member. Always MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
     enum ms_log_space_level sent_level;
-    bool resend_level; /* True if sending the local level to a connected peer failed. */
+    /*
+     * True if sending the local disk space level to a connected peer failed, so the level must be
+     * sent again.
+     */
+    bool resend_level;
     /*
      * Total size of the entries received since the local disk became low on space, counting only
      * entries that grow the store.

@@ -28,9 +28,9 @@ void election_start(struct election *election, enum election_history history, st
     election->leaderless_since = now;
     election->can_vote_at = now;
     /*
-     * Before the restart, this node may have given a leader a lease guarantee, which is a promise
-     * not to vote for another node for an election timeout (Raft thesis 6.4.1). Guarantees are not
-     * persisted, so the node assumes that it gave such a guarantee.
+     * Before the restart, this node might have given a leader a lease guarantee (Raft thesis
+     * 6.4.1). That is a promise not to vote for another node for an election timeout. Guarantees
+     * are not persisted, so the node assumes that it gave one.
      */
     if (config->read_mode == MS_READ_LEASE && history == ELECTION_MAY_HAVE_FOLLOWED) {
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
@@ -112,9 +112,9 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
- * A sole voter does not wait for the election timeout. It waits only for any leader lease held by a
- * recently removed voter. The core does not campaign while a configuration change is committed but
- * not yet applied.
+ * A sole voter campaigns without waiting for the election timeout. It waits only until any leader
+ * lease of a recently removed voter has expired. No node campaigns while a configuration change is
+ * committed but not yet applied, because the core would not start the election.
  */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now)
@@ -146,8 +146,8 @@ bool election_may_vote(const struct election *election, const struct raft_messag
         return false;
     }
     /*
-     * The previous leader may be re-elected at any time, because it gives up its leader lease
-     * before campaigning.
+     * A vote for the previous leader is allowed at any time, because that node gives up its leader
+     * lease before it campaigns.
      */
     return message->by_transfer || message->from == election->basic->lead ||
            now.ns >= election->can_vote_at.ns;

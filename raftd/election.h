@@ -1,10 +1,10 @@
 /*
- * Election timing: tracks the current leader, and decides when this node may vote and when it
- * campaigns without waiting for the core's election timeout.
+ * Election timing: tracks the current leader, and decides when this node is allowed to vote and
+ * when it campaigns without waiting for the core's election timeout.
  *
  * A node campaigns early if it is the sole voter, if it was the leader before raftd restarted, if
  * it is the first member of a new cluster, or if its leader is down. A node neither campaigns nor
- * votes while a leader lease may depend on its promise not to vote (read_lease.h).
+ * votes while a leader lease might depend on its promise not to vote (read_lease.h).
  */
 #ifndef METASTORE_RAFTD_ELECTION_H
 #define METASTORE_RAFTD_ELECTION_H
@@ -14,8 +14,8 @@
 
 struct election {
     /*
-     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
-     * fields. The pointers are borrowed.
+     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
+     * other fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct admission *admission;
@@ -30,37 +30,41 @@ struct election {
     /* End of the period in which the node campaigns without waiting for the election timeout. */
     struct ms_instant early_until;
     /*
-     * True if an event or tick has occurred since the last early campaign, so the node may campaign
-     * again.
+     * True if the node is allowed another early campaign (one that precedes the election timeout),
+     * because an event or tick has occurred since the last attempt.
      */
     bool early_due;
     /*
-     * Earliest time at which this node may vote or campaign. Until then, a leader lease may depend
-     * on this node's promise not to vote.
+     * Earliest time at which this node is allowed to vote or campaign. Until then, a leader lease
+     * might depend on this node's promise not to vote.
      */
     struct ms_instant can_vote_at;
 };
 
-/* What this node may have done before raftd started. */
+/* What is known about this node's Raft role before raftd started. */
 enum election_history {
     ELECTION_WAS_LEADER,     /* The node was the leader in the current term. */
     ELECTION_NEVER_FOLLOWED, /* The node has never followed another node. */
-    /* The node may have promised a leader not to vote for another node (a lease guarantee). */
+    /* The node might have promised a leader not to vote for another node (a lease guarantee). */
     ELECTION_MAY_HAVE_FOLLOWED,
 };
 
-/* Sets the earliest times to vote and to campaign. Call it when the core is created. */
+/*
+ * Sets the earliest times at which this node can vote and campaign. Call this function when the
+ * Raft core is created.
+ */
 void election_start(struct election *election, enum election_history history,
                     struct ms_instant now);
 
 /*
- * Records the core's leader and term. Returns true if they differ from known_lead and known_term.
+ * Records the Raft core's current leader and term. Returns true if the leader or the term has
+ * changed since it was last recorded.
  */
 bool election_track_leader(struct election *election, struct ms_instant now);
 
 /*
  * Allows one more campaign before the election timeout. Call this function on every tick and for
- * every new connection, because the peers may have been unreachable during the last campaign.
+ * every new connection, because the peers might have been unreachable during the last campaign.
  */
 void election_allow_retry(struct election *election);
 
@@ -82,7 +86,10 @@ bool election_should_campaign(struct election *election, const struct entry_stor
 /* Records that this node has promised its leader not to vote for another node before `until`. */
 void election_give_guarantee(struct election *election, struct ms_instant until);
 
-/* Returns true if the core may receive this MsgVote, MsgPreVote or MsgTimeoutNow. */
+/*
+ * Returns true if this MsgVote, MsgPreVote or MsgTimeoutNow is allowed to be passed to the Raft
+ * core.
+ */
 bool election_may_vote(const struct election *election, const struct raft_message *message,
                        struct ms_instant now);
 

@@ -1,6 +1,7 @@
 /*
- * The leader and quorum checks count ticks instead of reading the clock. A paused process receives
- * no messages, and must not treat that pause as a failure of other members.
+ * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock.
+ * While this process is paused, it receives no messages but the clock keeps running. Reading the
+ * clock would make the pause look like a failure of other members.
  */
 #include "raftd/health.h"
 
@@ -22,8 +23,8 @@
 #define COMMIT_TIMEOUTS 3u
 
 /*
- * Updates log_stalled and logs each change. Followers also run this check, because their clients
- * also wait for the local disk.
+ * Updates log_stalled, and logs a message whenever the value changes. Followers run this check too,
+ * because their clients depend on the local disk as well.
  */
 static void check_disk(struct health *health, uint64_t waits_ms)
 {
@@ -41,7 +42,7 @@ static void check_disk(struct health *health, uint64_t waits_ms)
 /*
  * Forgets a leader that has stopped sending messages. The core forgets a leader only by
  * campaigning, but learners, joining nodes and nodes with a stalled disk never campaign. Without
- * this check, their clients would wait forever.
+ * this check, the clients of such nodes would wait forever.
  */
 static void check_leader(struct health *health, struct raft *raft)
 {
@@ -70,8 +71,8 @@ static bool awaits_majority(const struct health *health)
 
 /*
  * Detects a stalled quorum. Voters with stalled disks still respond to heartbeats, so the leader
- * stays in place while nothing commits. Heavy load does not trigger this check, because the commit
- * index still advances under load.
+ * keeps its leadership even though no entry is committed. Heavy load does not trigger this check,
+ * because the commit index still advances under load.
  */
 static void check_commit(struct health *health)
 {
@@ -128,10 +129,10 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 }
 
 /*
- * Returns true if the leader of `term` lacks entries that are committed on this node. The evidence
- * is a read index from that leader that is below the commit index this node had when the leader
- * became known. Comparing terms cannot detect every divergence, because a cluster that was
- * bootstrapped twice reuses the same terms.
+ * Returns true if the leader of `term` lacks entries that are committed on this node. This node
+ * records its commit index when it learns of a leader. A lower read index from that leader proves
+ * that entries are missing. Comparing terms cannot detect every divergence, because a cluster that
+ * was bootstrapped twice reuses the same terms.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {
@@ -143,7 +144,7 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
 {
     if (message->term < health->basic->term) {
         /*
-         * Let the message from a stale leader through, so that the core responds with the current
+         * Pass a stale leader's message to the core, so that the core responds with the current
          * term.
          */
         return true;
@@ -194,8 +195,8 @@ void health_record_contact(struct health *health, node_id peer, struct ms_instan
 }
 
 /*
- * An open connection is not enough, because a connection stays open for a while after the remote
- * process is suspended or its host is partitioned.
+ * An open connection does not prove that the peer is active. A connection stays open for a while
+ * after the remote process is suspended or its host is partitioned.
  */
 bool health_peer_is_active(const struct health *health, node_id peer, struct ms_instant now)
 {

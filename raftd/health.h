@@ -1,6 +1,6 @@
 /*
  * Health: detects a stalled disk, a silent leader or peer, a stalled quorum and a diverged log. In
- * these states the node may be unable to serve requests even though the core reports a leader.
+ * these states the node can be unable to serve requests even though the core reports a leader.
  */
 #ifndef METASTORE_RAFTD_HEALTH_H
 #define METASTORE_RAFTD_HEALTH_H
@@ -17,8 +17,8 @@ struct peer_contact {
 
 struct health {
     /*
-     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
-     * fields. The pointers are borrowed.
+     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
+     * other fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -40,7 +40,11 @@ struct health {
     raft_term leader_term;    /* Term of the last known leader. */
     /* Local commit index at the time when the leader of leader_term became known. */
     raft_index local_index_min;
-    raft_term diverged_term; /* Term whose leader conflicts with locally applied entries, or 0. */
+    /*
+     * Term of a leader whose log conflicts with entries that this node has applied, or 0 if there
+     * is no such leader.
+     */
+    raft_term diverged_term;
     /* Time of the last message from each peer. */
     struct peer_contact last_contact[MS_STATUS_MEMBERS_MAX];
 };

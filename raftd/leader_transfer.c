@@ -24,8 +24,8 @@ static bool has_diverged(const struct leader_transfer *transfer, node_id id)
 }
 
 /*
- * Returns the connected voter with the longest log, or 0 if there is none. last_choice is returned
- * only if there is no other candidate.
+ * Returns the connected voter with the longest log, or 0 if there is none. The voter given in
+ * last_choice is returned only if no other voter qualifies.
  */
 static node_id find_transferee(const struct leader_transfer *transfer,
                                const struct raft_status *status, node_id last_choice)
@@ -132,7 +132,9 @@ static void advance_transfer(struct leader_transfer *transfer, struct raft *raft
                              struct ms_instant now)
 {
     const uint64_t timeout_ms = transfer->config->election_timeout_ms / 2;
-    /* Time that a transferee gets to become leader before the next request. */
+    /*
+     * Time that the transferee is given to become leader before the transfer request is repeated.
+     */
     const uint64_t retry_ms = transfer->config->heartbeat_interval_ms / 2;
 
     if (!leader_transfer_is_possible(transfer)) {
@@ -161,7 +163,8 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 {
     if (transfer->removal_term == transfer->basic->term) {
         /*
-         * Try to transfer leadership only once per term, because there may be no usable transferee.
+         * Try to transfer leadership only once per term, because there might be no member that can
+         * take over.
          */
         return transfer->basic->lead_transferee != 0;
     }

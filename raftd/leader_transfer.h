@@ -5,10 +5,11 @@
  * out of disk space, or has had a stalled disk for an election timeout. A leader with a stalled
  * disk cannot acknowledge writes, yet its heartbeats prevent an election.
  *
- * The leader asks the most up-to-date voter to campaign immediately. It repeats the request and
- * also tries other voters, because a message may be lost or the transferee may first have to apply
- * a membership change. If the transfer has not finished after half an election timeout, the leader
- * steps down. A leader with a full disk stays leader instead, so that it can serve reads.
+ * The leader asks the most up-to-date voter to campaign immediately. The leader repeats the request
+ * and then tries other voters, because a message might be lost or the transferee might first have
+ * to apply a membership change. If the transfer has not finished after half an election timeout,
+ * the leader steps down. A leader with a full disk stays leader instead, so that it can serve
+ * reads.
  */
 #ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
@@ -28,8 +29,8 @@ enum leader_transfer_reason {
 
 struct leader_transfer {
     /*
-     * Input fields. The code that embeds this struct sets these fields once and zeroes all other
-     * fields. The pointers are borrowed.
+     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
+     * other fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -42,9 +43,10 @@ struct leader_transfer {
     node_id diverged[MS_STATUS_MEMBERS_MAX];
 
     enum leader_transfer_reason reason;
-    struct ms_instant since;      /* Start of the current transfer. */
-    struct ms_instant full_since; /* Start of the last transfer caused by a full disk, or 0. */
-    node_id transferee;           /* Member chosen to become leader, or 0 if none is chosen yet. */
+    struct ms_instant since; /* Start time of the current leadership transfer. */
+    /* Start time of the last leadership transfer that a full disk caused, or 0. */
+    struct ms_instant full_since;
+    node_id transferee; /* Member chosen to become leader, or 0 if none is chosen yet. */
     struct ms_instant requested_at; /* Time of the last request to the transferee. */
     uint32_t attempts;              /* Consecutive requests to the same transferee. */
     /* Last term in which leader_transfer_before_removal tried to transfer leadership. */
@@ -64,8 +66,8 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
                                     struct ms_instant now);
 
 /*
- * Starts the transfer that precedes a shutdown. It replaces any other transfer and is never
- * canceled. raft may be NULL as long as the node has never been the leader.
+ * Starts the leadership transfer that precedes a shutdown. This transfer replaces any other
+ * transfer and is never canceled. `raft` can be NULL if the node has never been the leader.
  */
 void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
                                     struct ms_instant now);
@@ -75,8 +77,8 @@ bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
  * Returns true if the local disk is full and a recent attempt to transfer leadership found no
- * member with more space. A false result means that leadership may still move, so a retried
- * proposal may reach another leader.
+ * member with more space. A false result means that another member might still become leader, so
+ * retrying a proposal could succeed.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

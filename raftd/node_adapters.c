@@ -1,8 +1,8 @@
 /*
  * Callbacks through which the member service and the snapshot exchange use the node.
  *
- * Neither module has direct access to the core or the links. Each receives a table of the functions
- * in this file.
+ * Neither module has direct access to the Raft core or the IPC links. Each module receives a table
+ * of the functions in this file.
  */
 #include <stdio.h>
 
@@ -95,8 +95,8 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (removes_own_vote(node, change) &&
         leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
         /*
-         * Leadership is being transferred first. The request to remove or demote this node is
-         * retried with the next leader.
+         * This node first transfers its leadership. The request to remove or demote this node is
+         * then retried with the next leader.
          */
         return MS_EDROPPED;
     }
@@ -166,8 +166,8 @@ static void report_snapshot(void *ctx, node_id peer, bool failed)
     struct raftd_node *node = ctx;
 
     /*
-     * If the core cannot take the report, the peer's next response updates that peer's replication
-     * progress.
+     * Ignore a failure to report the snapshot result to the core. The peer's next response updates
+     * its replication progress anyway.
      */
     (void)raft_report_snapshot(node->raft, peer, failed);
 }

@@ -55,7 +55,7 @@ static void bootstrap_cluster(struct raftd_node *node)
 
 /*
  * Starts the core with an empty log and waits for a leader to send entries. The stored term is
- * kept, because earlier join attempts may have advanced it.
+ * kept, because earlier join attempts might have advanced the term.
  */
 static void join(struct raftd_node *node)
 {
@@ -84,7 +84,9 @@ static void start_with_empty_log(struct raftd_node *node)
     }
 }
 
-/* Checks that the log and the state machine are consistent. Fails the node if they are not. */
+/*
+ * Checks that the log and the state machine are consistent. Records a fatal error if they are not.
+ */
 static int check_consistency(struct raftd_node *node)
 {
     const struct ms_log_state *state = &node->log.state;
@@ -117,7 +119,7 @@ static int check_consistency(struct raftd_node *node)
 }
 
 /*
- * Returns the highest index known to be committed. The commit index in the log may be stale,
+ * Returns the highest index known to be committed. The commit index in the log can be stale,
  * because a change of the commit index alone does not trigger a sync. Two other indexes are also
  * known to be committed: the applied index, and the commit index that the previous raftd process
  * wrote to the status page.
@@ -136,7 +138,7 @@ static raft_index known_commit(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the previous raftd incarnation recorded on the status page that this node was
+ * Returns true if the previous raftd process recorded on the status page that this node was
  * removed.
  */
 static bool was_removed(const struct raftd_node *node)
@@ -147,9 +149,9 @@ static bool was_removed(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the node may run with this data directory. The node must be a member or must
- * still be joining. As an exception, a raftd that restarted after the node's removal may run, so
- * that it can finish the graceful shutdown.
+ * Returns true if the node is allowed to run with this data directory. The node must be a member or
+ * must still be joining. As an exception, a raftd that restarted after the node's removal is
+ * allowed to run, so that it can finish the graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {

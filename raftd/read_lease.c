@@ -5,8 +5,8 @@
 #include "common/err.h"
 
 /*
- * Fraction of the voters' lease guarantee (the time for which they promise not to vote for another
- * node) that the leader relies on. The rest is a margin for clock drift.
+ * Each voter promises not to vote for another node for a certain time, called its lease guarantee.
+ * The leader relies on only this fraction of that time. The rest is a margin for clock drift.
  */
 #define DRIFT_NUMERATOR   9u
 #define DRIFT_DENOMINATOR 10u
@@ -38,7 +38,8 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
     }
     rc = raft_read_index(raft, id);
     if (rc == MS_EDROPPED || rc == MS_EFULL) {
-        return MS_OK; /* The core cannot accept the lease renewal now. The next tick tries again. */
+        /* The Raft core cannot accept the lease renewal now. The next tick tries again. */
+        return MS_OK;
     }
     if (rc == MS_OK) {
         lease->last_seq = id.seq;

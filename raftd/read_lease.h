@@ -7,9 +7,9 @@
  * (Raft thesis 6.4.1). The guarantee is the voter's election timeout minus one tick, or zero if the
  * voter does not use lease reads.
  *
- * The lease is 10% shorter than the shortest guarantee, so a voter's clock may run 10% faster than
- * the leader's. That is far more than NTP ever slews a clock. The lease starts when the request is
- * sent, so network delay only increases the safety margin.
+ * The lease is 10% shorter than the shortest guarantee, so the lease is safe even if a voter's
+ * clock runs 10% faster than the leader's. That is far more than NTP ever slews a clock. The lease
+ * starts when the request is sent, so network delay only increases the safety margin.
  *
  * The guarantee depends on three rules that are enforced elsewhere:
  *   - A voter that restarts with the same options honors any guarantee that it may have given
@@ -35,26 +35,32 @@
 struct read_lease_request {
     struct ms_instant sent_at;
     /*
-     * Shortest lease guarantee (promise not to vote for another node) received from any voter since
-     * this renewal request was sent.
+     * Shortest lease guarantee received from any voter since this renewal request was sent. A lease
+     * guarantee is the time for which a voter will not vote for another node.
      */
     uint64_t guarantee_ms;
 };
 
 struct read_lease {
-    uint64_t requester_id; /* Identifies the lease's ReadIndex requests. */
+    /*
+     * Id that distinguishes the ReadIndex requests that renew the lease from other ReadIndex
+     * requests.
+     */
+    uint64_t requester_id;
     /*
      * Lease guarantee that this node gives to a leader: the time for which it will not vote for
      * another node.
      */
     uint64_t guarantee_ms;
     uint64_t last_seq;
-    uint64_t revoked_seq; /* Responses to requests up to this sequence number are ignored. */
+    /* Responses to renewal requests up to this sequence number are ignored. */
+    uint64_t revoked_seq;
     struct read_lease_request requests[READ_LEASE_REQUESTS_MAX];
     struct ms_instant end; /* Expiry time of the lease, or 0 if there is no lease. */
     raft_term term;
     /*
-     * True if a leadership transfer started in this term. The transferee may campaign at any time.
+     * True if a leadership transfer started in this term. The transferee could then start an
+     * election at any time.
      */
     bool transfer_started;
 };
@@ -74,9 +80,10 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records the lease guarantee (the time for which the voter will not vote for another node) from a
- * voter's heartbeat response. The core does not report which responses formed the quorum, so each
- * guarantee limits the lease from every outstanding renewal request.
+ * Records the lease guarantee from a voter's heartbeat response. The guarantee is the time for
+ * which that voter will not vote for another node. The Raft core does not report which responses
+ * formed the quorum for a renewal request. Each guarantee is therefore applied as a limit to all
+ * outstanding renewal requests.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

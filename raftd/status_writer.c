@@ -49,10 +49,12 @@ static enum ms_raft_role role_of(enum raft_state state)
 
 /*
  * Returns the commit index to publish on the status page. The page outlives this process. After
- * both raftd and storaged restart, the published index serves as the commit index of the log on
- * disk. A follower's log on disk may still end in entries from an older term that the leader has
- * overwritten. A follower therefore publishes only an index that is durable locally. A leader needs
- * no such limit, because it never overwrites entries.
+ * both raftd and storaged restart, the index on the page serves as the commit index of the log on
+ * disk.
+ *
+ * A follower's log on disk can still end in entries from an older term that the leader has
+ * replaced. Those entries must not count as committed, so a follower publishes only an index that
+ * is durable locally. A leader needs no such limit, because it never overwrites its own entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)

@@ -19,7 +19,7 @@
 struct status_writer {
     struct ms_status_page *page;  /* Borrowed. */
     struct ms_metrics *metrics;   /* Borrowed. */
-    struct ms_raft_status status; /* The status that was last written. */
+    struct ms_raft_status status; /* The Raft status that was last written to the status page. */
     bool written;
     bool members_changed;
 };
@@ -27,7 +27,8 @@ struct status_writer {
 /* Status values that do not come from the core. */
 struct status_writer_inputs {
     raft_index log_first_index; /* First index in storaged's log. */
-    raft_index durable_index;   /* Last durable index that no pending write will overwrite. */
+    /* Index of the last durable log entry that no pending write will overwrite. */
+    raft_index durable_index;
     bool conf_applied; /* True if the state machine has applied the latest membership change. */
     bool log_full;
     bool log_stalled;

@@ -58,9 +58,9 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes, the engine's peak size without compacted history. Only growth beyond that
- * size counts as reclaimable, because RocksDB's automatic compactions also reclaim the space of
- * compacted history.
+ * Updates needed_bytes, which is the engine's peak size not counting compacted history. RocksDB's
+ * automatic compactions reclaim some compacted history by themselves, so only the engine's growth
+ * beyond needed_bytes counts as reclaimable.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -79,8 +79,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable disk space has reached a multiple of the threshold for a manual
- * compaction. `times` is the multiplier.
+ * Returns true if the reclaimable disk space is at least `times` multiplied by the threshold for a
+ * manual compaction.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -261,8 +261,9 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * do not stall writes: log compaction needs more committed entries, and committing may need
-         * more appends
+         * Do not stall writes. No entry has been applied since the last snapshot or flush, so the
+         * log cannot be compacted until more entries are committed. Committing them may require
+         * more appends, which a stall would block.
          */
         return false;
     }
@@ -322,8 +323,8 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->history_in_newest = budget->pending.history_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
         /*
-         * stop counting the log that the snapshot covers, because the log thread compacts it before
-         * the next append
+         * stop counting the log entries that the snapshot covers, because the log thread compacts
+         * those entries before the next append
          */
         budget->pending.log_bytes = 0;
         budget->newest_content_known = true;

@@ -43,9 +43,9 @@
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra disk space reserved for entries that the log still accepts while space is low. These are
- * proposals in flight and, on a follower, entries from the leader. Such entries enlarge the next
- * snapshot.
+ * Extra disk space reserved for entries that the log still accepts while space is low, because
+ * those entries enlarge the next snapshot. They are the proposals in flight and, on a follower, the
+ * entries from the leader.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
@@ -55,19 +55,19 @@
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /*
- * As free space runs low, a manual compaction starts earlier. Unless the disk is full, it starts
- * early only if dead history (compacted history that still occupies disk space) exceeds
- * 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
+ * As free space runs low, a manual compaction starts earlier than usual. An early start requires
+ * that the disk is full, or that dead history exceeds 1/DISK_BUDGET_COMPACTION_SHARE of the
+ * engine's size. Dead history is compacted history that still occupies disk space.
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual compaction is due when dead history (compacted history that still occupies disk space)
- * reaches both this size and the size of the rest of the state.
+ * A manual compaction is due when dead history is at least this large and also at least as large as
+ * the rest of the state. Dead history is compacted history that still occupies disk space.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * Writes are paused (a write stall) when usage reaches this multiple of the threshold that triggers
- * a snapshot, a flush or a manual compaction.
+ * Writes are paused when disk usage reaches this multiple of the threshold that triggers a
+ * snapshot, a flush or a manual compaction. Such a pause is called a write stall.
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -85,7 +85,10 @@ struct disk_budget_options {
     struct log_store *store;
 };
 
-/* Growth of the log since the last snapshot or flush, including a snapshot in progress. */
+/*
+ * Growth of the log since the last snapshot or flush. A snapshot that is still in progress counts
+ * as the last snapshot.
+ */
 struct disk_budget_log_growth {
     raft_index since;
     uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
@@ -111,9 +114,10 @@ struct disk_budget_pending_snapshot {
 
 struct disk_budget {
     struct disk_budget_options options;
-    struct snapshot_file newest;   /* newest snapshot; index is 0 if none exists */
-    bool newest_is_much_smaller;   /* the newest snapshot is much smaller than its predecessor */
-    bool newest_content_known;     /* the newest snapshot was written by this process */
+    struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
+    /* true if the newest snapshot is much smaller than its predecessor */
+    bool newest_is_much_smaller;
+    bool newest_content_known;     /* true if the newest snapshot was written by this process */
     uint64_t net_growth_at_newest; /* net growth of the state when the newest snapshot started */
     /* applier_bytes() when the newest snapshot started, or at initialization */
     uint64_t applied_at_newest;
@@ -129,8 +133,8 @@ struct disk_budget {
     struct disk_budget_pending_snapshot pending;
     uint64_t reserve_bytes; /* value last passed to log_store_reserve() */
     /*
-     * a manual compaction has started since initialization; until then, the disk space that
-     * compacted history occupies is unknown
+     * true if a manual compaction has started since initialization; until then, it is unknown how
+     * much disk space compacted history occupies
      */
     bool has_compacted;
     /* total history dropped when the last manual compaction started */
@@ -139,7 +143,7 @@ struct disk_budget {
     uint64_t expected_reclaim_bytes; /* bytes that the last manual compaction should free */
     unsigned compaction_retries;     /* remaining retries of the last manual compaction */
     uint64_t net_growth_peak; /* highest net growth of the state since the last manual compaction */
-    bool compacting;          /* a manual compaction is running */
+    bool compacting;          /* true while a manual compaction is running */
     /* value of dropped_at_compaction for the last completed manual compaction */
     uint64_t dropped_at_finished_compaction;
     /*
@@ -195,8 +199,8 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual compaction is worthwhile. If is_full is true, it is worthwhile as soon
- * as any compacted history occupies disk space.
+ * Returns true if a manual compaction is worthwhile. If is_full is true, the compaction is
+ * worthwhile as soon as any compacted history occupies disk space.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 
@@ -229,8 +233,9 @@ void disk_budget_flushed(struct disk_budget *budget, raft_index index);
 void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
 
 /*
- * Returns the index up to which the log may be compacted, given a snapshot or flush at index. The
- * log keeps some earlier entries for slow followers, limited by count and by size.
+ * Returns the index up to which the log can be compacted after a snapshot or flush at `index`. Some
+ * entries before `index` are kept for slow followers. Both the number and the total size of those
+ * entries are limited.
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 

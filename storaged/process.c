@@ -23,8 +23,8 @@ struct process {
     uv_timer_t tick;
     uv_idle_t busy; /* keeps the loop from blocking while the node has more work */
     int exit_status;
-    bool exiting;  /* the process is exiting, and exit_status will not change again */
-    bool stopping; /* the shutdown is graceful */
+    bool exiting;  /* true once the process is exiting and exit_status is final */
+    bool stopping; /* true if the shutdown is graceful */
 };
 
 static void request_exit(struct process *process, int exit_status)
@@ -136,9 +136,9 @@ static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *e
 }
 
 /*
- * Handles the supervisor's request to drain (finish pending work before shutdown) by reporting
- * completion immediately. storaged has nothing of its own to drain, because it only processes work
- * that the other workers have already accepted.
+ * Handles the supervisor's drain request, which asks a worker to finish its pending work before
+ * shutdown. storaged reports completion immediately, because it only processes work that the other
+ * workers have already accepted.
  */
 static void on_drain(void *ctx)
 {
@@ -186,9 +186,9 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. When storaged starts for the first time since the
- * node was started, a disk error is fatal and requires operator action. When storaged is being
- * restarted, a disk error leads to another attempt.
+ * Returns the exit code for a failed startup. If this is the first storaged process since the node
+ * was started, a disk error is fatal and requires operator action. If storaged is being restarted,
+ * a disk error leads to another restart.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {

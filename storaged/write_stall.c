@@ -66,9 +66,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if writes should stall instead of being rejected when the disk is full. If the disk
- * is not full now, the result applies in case the disk fills up before this function is called
- * again.
+ * Returns true if writes should stall instead of being rejected when the disk is full. The result
+ * also matters while the disk still has space, because the disk could fill up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

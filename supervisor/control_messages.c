@@ -2,8 +2,8 @@
  * Receives and handles the messages that workers send on their control sockets.
  *
  * The supervisor does not trust workers. A worker is replaced if it sends a message that is invalid
- * for its role or state. A worker is also replaced if it reports a fault in another worker, but the
- * two workers have no IPC link.
+ * for its role or state. A worker is also replaced if it reports a fault in a worker to which it
+ * has no IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -243,7 +243,8 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         if (rc == MS_EPEER && !reset_seen) {
             /*
              * If a worker dies before reading all its messages, the kernel resets the connection.
-             * The reset is reported once, ahead of the worker's final messages, so keep reading.
+             * The reset is reported only once, and the worker's final messages follow it, so keep
+             * reading.
              */
             reset_seen = true;
             continue;

@@ -14,10 +14,10 @@ static bool is_pinged(const struct worker *worker)
 }
 
 /*
- * Replaces a starting or stopping worker that has been suspended (for example by SIGSTOP) for
- * longer than the liveness deadline. Such workers are not pinged and have long deadlines, because
- * loading or flushing data can be slow. Instead of pings, this check uses the process state in
- * /proc.
+ * Replaces a starting or stopping worker that has been suspended for longer than the liveness
+ * deadline. SIGSTOP is one way to suspend a worker. Starting and stopping workers are not pinged
+ * and have long deadlines, because loading or flushing data can be slow. This check therefore reads
+ * the process state from /proc.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {
@@ -107,7 +107,10 @@ void health_check(struct supervisor *s)
         if (!is_pinged(worker)) {
             continue;
         }
-        /* libuv runs timers before it polls sockets, so a PONG may be waiting unread. */
+        /*
+         * Read the worker's control messages first. libuv runs timers before it polls sockets, so
+         * an unread PONG may be waiting.
+         */
         control_messages_receive(s, worker);
         if (was_suspended) {
             liveness_restart(&worker->liveness, now);

@@ -16,9 +16,9 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
                "the placeholder must be as long as the version hash");
 
 /*
- * Content-Security-Policy of the console, which displays untrusted keys and values. The policy
- * requires Trusted Types but allows no Trusted Types policy to be created. The browser therefore
- * never turns a string into markup or code, even if a console script tries to do so.
+ * Content-Security-Policy of the console, which displays untrusted keys and values. The header
+ * requires Trusted Types, but forbids scripts to create them. The browser therefore never turns a
+ * string into markup or code, even if a console script tries to do so.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

@@ -25,8 +25,8 @@ struct console {
 void console_init(struct console *console);
 
 /*
- * Returns true for a well-formed GET or HEAD request under /ui/. The REST API rejects all other
- * requests for those paths.
+ * Returns true for a well-formed GET or HEAD request under /ui/. Any other request under /ui/ goes
+ * to the REST API, which rejects it.
  */
 bool console_matches_request(const struct request_input *input);
 

@@ -4,7 +4,7 @@
 
 /* Maximum hex digits in a chunk size; far more than any accepted body needs. */
 #define SIZE_DIGITS_MAX 8
-/* Maximum length of a chunk-size line, including extensions. Must fit in a char. */
+/* Maximum length of a chunk-size line, including extensions. This number must fit in a char. */
 #define SIZE_LINE_MAX     120
 #define TRAILER_BYTES_MAX 8192 /* Maximum total size of the trailer section. */
 
@@ -39,8 +39,8 @@ static enum state expect(char byte, char expected, enum state next)
 }
 
 /*
- * Skips one byte of a line whose content is ignored. Returns the next decoder state: the `end`
- * argument after a CR, or the `same` argument after any other valid byte.
+ * Skips one byte of a line whose content is ignored, and returns the next decoder state. The next
+ * state is the `end` argument after a CR, or the `same` argument after any other valid byte.
  */
 static enum state skip(char byte, enum state same, enum state end)
 {

@@ -9,9 +9,9 @@
 /*
  * Makes libh2o recompute which events it polls on `socket`. Call it after every completed write.
  *
- * This works around a bug in libh2o 2.2.5. For a write started between two loop iterations, libh2o
- * may keep polling for writability after the write has completed, and it aborts when that event
- * fires.
+ * This works around a bug in libh2o 2.2.5. If a write starts between two loop iterations, libh2o
+ * can keep polling for writability after the write has completed. libh2o then aborts when the
+ * socket is reported as writable.
  */
 void http_refresh_poll(h2o_socket_t *socket);
 
@@ -22,8 +22,8 @@ void http_refresh_poll(h2o_socket_t *socket);
 void http_linger_on_close(struct http_connection *connection);
 
 /*
- * Returns the phase (idle, receiving a request or responding) of a connection that is not using
- * HTTP/2, based on the state of its socket.
+ * Returns whether a connection is idle, receiving a request or responding, based on the state of
+ * its socket. This function is not used for HTTP/2 connections.
  */
 enum http_phase http_connection_phase(const struct http_connection *connection);
 

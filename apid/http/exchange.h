@@ -54,9 +54,9 @@ void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_g
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
 /*
- * Returns true if unsent responses would stay within half of their size limit after adding
- * more_bytes of streaming output. The other half is reserved for ordinary responses, because
- * streams can wait.
+ * Returns true if more_bytes of streaming output can be queued. Streams may queue data only while
+ * all unsent responses stay within half of their size limit. The other half is reserved for
+ * ordinary responses, which cannot wait as streams can.
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
@@ -79,8 +79,8 @@ struct http_stream_events {
     /*
      * Called when the client has read nothing for options.stall_timeout_ms. Chunks whose
      * transmission has not started are dropped. The callback should end the streaming call with an
-     * error. If the callback is NULL, the streaming call ends later, without an error message, when
-     * the send timeout expires.
+     * error. If the callback is NULL, the streaming call stays open until the send timeout expires,
+     * and the client receives no error message.
      */
     void (*on_stalled)(void *memory);
     /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
@@ -102,16 +102,16 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 
 /*
- * Starts checking for a client disconnect on HTTP/1.1. Otherwise, a disconnect triggers on_gone
- * only after the first response chunk has been sent. Use this function for a streaming call that
- * may wait a long time before sending anything.
+ * Starts checking for a client disconnect on HTTP/1.1. Without this check, a disconnect triggers
+ * on_gone only after the first response chunk has been sent. Use this function for a streaming call
+ * that may wait a long time before sending anything.
  */
 void http_detect_disconnect(struct http_exchange *exchange);
 
 /*
- * Copies a chunk of a streaming response and queues the copy. The first call also sends the status
- * and headers in `headers`; its body field is ignored. A caller with a lot of data should check
- * http_unsent() and send the rest from its on_sent callback.
+ * Copies a chunk of a streaming response and queues the copy. For the first chunk, the status and
+ * headers in `headers` are sent as well. The body field of `headers` is ignored. A caller with a
+ * lot of data should check http_unsent() and send the rest from its on_sent callback.
  */
 void http_send(struct http_exchange *exchange, const struct response *headers, const void *chunk,
                size_t len_bytes);

@@ -15,10 +15,11 @@
 enum framing_defect {
     FRAMING_VALID,
     /*
-     * More than one Content-Length or Transfer-Encoding header, or Transfer-Encoding in HTTP/1.0.
+     * The request has more than one Content-Length or Transfer-Encoding header, or uses
+     * Transfer-Encoding with HTTP/1.0.
      */
     FRAMING_LENGTH,
-    /* A header continues on the next line, which libh2o would ignore (RFC 9112 5.2). */
+    /* A header continues on the next line (RFC 9112 5.2). libh2o would ignore the continuation. */
     FRAMING_FOLDED,
     FRAMING_HOST, /* More than one Host header, or none in HTTP/1.1 (RFC 9112 3.2). */
 };

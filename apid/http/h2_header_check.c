@@ -19,7 +19,7 @@
 #define HOST      16u
 #define LENGTH    32u
 #define ONCE      (METHOD | SCHEME | PATH | AUTHORITY | HOST | LENGTH)
-/* Further flag bits, which record other properties of the request during header validation. */
+/* Flag bits that record special properties of a request during header validation. */
 #define REGULAR   64u  /* A regular header was seen, so no pseudo-header may follow. */
 #define CONNECT   128u /* The method is CONNECT. */
 #define OPTIONS   256u

@@ -22,8 +22,8 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers,
                       const struct response *response);
 
 /*
- * Writes `number` in decimal (at most 20 digits) so that it ends just before `end`. Returns a
- * pointer to the first digit.
+ * Writes `number` in decimal, placing the last digit just before `end`. Writes at most 20 digits.
+ * Returns a pointer to the first digit.
  */
 char *http_write_decimal(char *end, uint64_t number);
 

@@ -33,9 +33,9 @@
 #define READ_AHEAD_BYTES_MAX 65536
 
 /*
- * If a request body exceeds the size limit by at most this many bytes, libh2o reads the whole body
- * and the API front end rejects the request. For a larger body, libh2o responds with 413 and closes
- * the connection.
+ * Margin above the body size limit. Within this margin, libh2o reads the whole request body and the
+ * API front end rejects the request. Beyond the margin, libh2o responds with 413 and closes the
+ * connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
@@ -76,7 +76,8 @@ struct http1_exchange {
     h2o_generator_t generator;
     bool detects_disconnect;
     bool has_begun;
-    bool is_sending; /* The first chunk in the send queue is being written to the socket. */
+    /* True while the first chunk in the send queue is being written to the socket. */
+    bool is_sending;
     bool has_ended;
     bool client_disconnected; /* The client has closed the connection. */
 };
@@ -100,7 +101,7 @@ static enum framing_defect framing_of(h2o_req_t *request)
 /* ---- requests -------------------------------------------------------------------------------- */
 
 /*
- * Returns the original input buffer to libh2o, after appending any input that arrived while the
+ * Gives the original input buffer back to libh2o, after appending any input that arrived while the
  * request was in progress.
  */
 static void restore_request_buffer(h2o_socket_t *socket, h2o_buffer_t *request_buffer)
@@ -112,7 +113,7 @@ static void restore_request_buffer(h2o_socket_t *socket, h2o_buffer_t *request_b
         char *buf = h2o_buffer_reserve(&socket->input, read_ahead->size).base;
 
         if (buf == NULL) {
-            h2o_fatal("out of memory"); /* libh2o also aborts when an allocation fails. */
+            h2o_fatal("out of memory"); /* Abort, as libh2o itself does when an allocation fails. */
         }
         memcpy(buf, read_ahead->bytes, read_ahead->size);
         socket->input->size += read_ahead->size;
@@ -160,8 +161,8 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
     track(exchange);
     if (socket->input->size > exchange->request->entity.len + READ_AHEAD_BYTES_MAX) {
         /*
-         * Do not read more input now. Doing so for every pipelined request would grow the input
-         * buffer without bound.
+         * Do not read more input now. Reading ahead during every pipelined request would grow the
+         * input buffer without bound.
          */
         return;
     }
@@ -215,8 +216,8 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     if (request->res.status == 0 && exchange->request_buffer == NULL &&
         !connection->has_tls_alert) {
         /*
-         * Keep the socket registered with epoll. Removing and re-adding the socket would add two
-         * system calls to a PUT, for a total of four.
+         * Keep the socket registered with epoll. Removing and re-adding the socket would raise the
+         * cost of a PUT from two system calls to four.
          */
         start_read_ahead(exchange, on_read_ahead);
     }
@@ -419,7 +420,7 @@ static void end_response(struct http_exchange *base, const struct response *end)
 {
     struct http1_exchange *exchange = (struct http1_exchange *)base;
 
-    (void)end; /* Trailers are not sent over HTTP/1. */
+    (void)end; /* Ignore `end`, because apid does not send trailers over HTTP/1. */
     exchange->has_ended = true;
     send_next(exchange);
 }
@@ -557,9 +558,9 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Frees memory by rejecting an incomplete request with 503, if the request exceeds the size and age
- * limits in the struct http_usage at `ctx`. Returns nonzero once total memory usage is within its
- * limit, which stops libh2o's loop over the requests.
+ * Frees memory by rejecting an incomplete request with 503 if the request exceeds the size and age
+ * limits. `ctx` is the struct http_usage that holds these limits. Returns nonzero to stop libh2o's
+ * loop over the requests once total memory usage is within its limit.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {

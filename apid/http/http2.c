@@ -20,7 +20,7 @@
 
 /*
  * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
- * libnghttp2's limits on queued output therefore apply per slice.
+ * Only the output of one slice then counts toward libnghttp2's limits on queued output.
  */
 #define READ_BYTES 16384
 
@@ -233,8 +233,9 @@ static void reject_incomplete(struct http2_connection *connection)
 }
 
 /*
- * The first GOAWAY of a graceful shutdown asks the client to stop opening streams (RFC 9113 6.8).
- * After the final GOAWAY, the connection accepts no streams and closes when the open ones end.
+ * Asks an HTTP/2 connection to close. In a graceful shutdown, the first GOAWAY asks the client to
+ * stop opening streams (RFC 9113 6.8). After the final GOAWAY, the connection accepts no new
+ * streams, and closes when its open streams have ended.
  */
 static void close_connection(struct http_connection *base, enum http_close how)
 {
@@ -296,8 +297,8 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
         /*
-         * The send timeout applies to an entire socket write, so it also disconnects a client that
-         * reads only an occasional byte.
+         * Disconnect the client. A socket write must complete within the send timeout, so a client
+         * cannot avoid the timeout by reading an occasional byte.
          */
         destroy(connection);
         return;

@@ -25,14 +25,15 @@ struct http2_connection {
     nghttp2_session *session;
     struct ms_queue streams;
     /*
-     * Fully received requests that will not be dispatched until the client reads earlier responses.
+     * Fully received requests that will not be passed to an API front end until the client reads
+     * earlier responses.
      */
     struct ms_queue waiting;
     /* Number of dispatched non-streaming requests that have no response yet. */
     size_t pending_count;
     /* Estimated size of each pending response, based on recent responses. */
     size_t response_estimate_bytes;
-    /* A flow control window update is being withheld from at least one stream. */
+    /* True if the server is withholding a flow control window update from at least one stream. */
     bool has_deferred_windows;
     /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
@@ -70,7 +71,7 @@ struct http2_stream {
     int32_t id;
     /* Time at which the request started, or at which body data was last consumed. */
     struct ms_instant received_at;
-    /* Time at which response data was last sent or became ready to send. */
+    /* Time at which response data was last sent or became ready to be sent. */
     struct ms_instant sent_at;
 
     h2o_mem_pool_t pool;
@@ -91,7 +92,7 @@ struct http2_stream {
     size_t retained_bytes;
     bool is_partial;
     bool is_dispatched;
-    bool is_pending;  /* The request is counted in the connection's pending_count. */
+    bool is_pending;  /* True if this request is counted in the connection's pending_count. */
     bool is_complete; /* The client has sent the entire request. */
 
     bool response_started; /* The response headers have been submitted. */

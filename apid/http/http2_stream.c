@@ -23,7 +23,7 @@
 /* Memory that one header uses in the request's pool, in addition to its name and value. */
 #define HEADER_MEMORY_BYTES 160
 
-/* Memory accounted for each open stream, excluding its headers. */
+/* Memory usage that is counted for each open stream, excluding its headers. */
 #define STREAM_BYTES (4 << 10)
 /* Limit on the memory of one connection's streams and their headers. */
 #define CONNECTION_BYTES_MAX (8 << 20)
@@ -36,8 +36,8 @@
 #define BODY_CAPACITY_START 1024
 
 /*
- * A streaming call receives no flow control window updates while its unsent response data exceeds
- * this size.
+ * A streaming call receives no flow control window updates while more than this many bytes of its
+ * response are unsent.
  */
 #define UNREAD_BYTES_MAX (64 << 10)
 /*
@@ -93,7 +93,7 @@ void http2_stream_destroy(struct http2_stream *stream)
     }
     http2_clear_pending(stream);
     http_send_queue_clear(&stream->base.send_queue);
-    /* Clearing the pool also calls on_gone if the response is still pending. */
+    /* If the response is still pending, clearing the request's memory pool calls on_gone. */
     h2o_mem_clear_pool(&stream->pool);
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
@@ -110,8 +110,9 @@ static void account_memory(struct http2_stream *stream, size_t more_bytes)
 }
 
 /*
- * Returns true if the connection may open another stream. If the streams of all connections
- * together exceed the server's memory limit, each connection may use only a small amount of memory.
+ * Returns true if the connection is allowed to open another stream. While the streams of all
+ * connections together exceed the server's memory limit, each connection is limited to a small
+ * amount of memory.
  */
 static bool may_open(const struct http2_connection *connection)
 {
@@ -313,8 +314,8 @@ static void deliver_body(struct http2_stream *stream)
         stream->received_at = ms_clock_now();
         consume_body(stream, used_bytes);
         /*
-         * Shrink the buffer. The call may last for days, and must not keep the memory of one large
-         * message.
+         * Shrink the body buffer. A streaming call can last for days, and must not keep the memory
+         * that one large message needed.
          */
         stream->body_capacity_bytes = stream->body_bytes + 1;
         stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
@@ -333,8 +334,8 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 }
 
 /*
- * Returns true if the connection may dispatch another request. This depends on the size of its
- * unsent responses plus the estimated size of the responses still to come.
+ * Returns true if the connection's response backlog is small enough to dispatch another request.
+ * The backlog is the unsent response data plus the estimated size of the responses still to come.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
@@ -492,8 +493,8 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
 }
 
 /*
- * Returns true if a HEADERS or DATA frame leaves the request well-formed. Checks the headers, the
- * trailers, and the body size against Content-Length.
+ * Returns true if the request is still well-formed after a HEADERS or DATA frame. Validates the
+ * headers and trailers, and compares the body size with Content-Length.
  */
 static bool is_well_formed(struct http2_stream *stream, bool is_headers, bool is_end)
 {

@@ -3,8 +3,8 @@
  *
  * With TLS, ALPN selects the protocol. Without TLS, an HTTP/2 client starts with the connection
  * preface, which is not a valid HTTP/1 request (prior knowledge, RFC 9113 3.3). Upgrading from
- * HTTP/1 is not supported: RFC 9113 deprecates it, and it would let requests bypass a proxy's
- * inspection.
+ * HTTP/1 is not supported: RFC 9113 deprecates it, and an upgrade would let requests bypass a
+ * proxy's inspection.
  */
 #include "apid/http/negotiate.h"
 

@@ -54,7 +54,7 @@ static inline void http_usage_add(struct http_usage *usage, size_t held_bytes)
 }
 
 struct http_protocol {
-    bool is_multiplexed; /* A connection can carry several requests at once. */
+    bool is_multiplexed; /* True if one connection can carry several requests at once. */
 
     /* Implements http_respond(). */
     void (*respond)(struct http_exchange *exchange, const struct response *response);
@@ -65,7 +65,10 @@ struct http_protocol {
     void (*end)(struct http_exchange *exchange, const struct response *end);
     /* Implements http_set_retained_bytes(). NULL if request bodies are never streamed. */
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
-    /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
+    /*
+     * Implements http_detect_disconnect(). NULL if the protocol detects every disconnect without
+     * being asked.
+     */
     void (*detect_disconnect)(struct http_exchange *exchange);
 
     /* Returns true if the connection is neither processing nor receiving a request. */

@@ -42,7 +42,7 @@ static inline bool request_text_equals(struct request_text text, const char *wor
 
 /*
  * Returns the part of *text before the first `separator`, and advances *text past that separator.
- * If there is no separator, returns all of *text and leaves *text empty.
+ * If there is no separator, returns all of *text and sets *text to empty.
  */
 static inline struct request_text request_text_split(struct request_text *text, char separator)
 {

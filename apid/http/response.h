@@ -120,12 +120,14 @@ struct response {
     int status;
     enum response_type type;
     /*
-     * Borrowed until http_respond() returns. If body_is_stable is set, the body is borrowed until
-     * it has been sent.
+     * The response body, borrowed until http_respond() returns. If body_is_stable is set, the body
+     * is borrowed until it has been sent.
      */
     const void *body;
     size_t body_bytes;
-    /* The body is a constant or comes from http_alloc(), so it is not copied. */
+    /*
+     * If true, the body is not copied. The body must then be a constant or come from http_alloc().
+     */
     bool body_is_stable;
     bool retry_after;  /* Adds the header "Retry-After: 1". */
     bool is_truncated; /* Adds "X-Metastore-More: true", which marks a truncated key listing. */
@@ -149,7 +151,10 @@ struct response {
  */
 struct response response_error(enum api_error error);
 
-/* Buffer size that response_error_with_text() needs if every byte of the text must be escaped. */
+/*
+ * Buffer size that response_error_with_text() needs in the worst case, when every byte of the text
+ * must be escaped.
+ */
 #define RESPONSE_ERROR_TEXT_BYTES(text_bytes) (2 * (text_bytes) + 64)
 
 /*

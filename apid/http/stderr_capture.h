@@ -1,8 +1,8 @@
 /*
  * Converts text that libraries print to stderr into log records.
  *
- * Such text, especially a failed assertion, is worth logging. It must use the normal log format
- * because programs parse the log.
+ * Such text, especially a failed assertion, is worth logging. The text is converted to the normal
+ * log format because other programs parse apid's log output.
  */
 #ifndef METASTORE_APID_HTTP_STDERR_CAPTURE_H
 #define METASTORE_APID_HTTP_STDERR_CAPTURE_H

@@ -6,8 +6,8 @@
 #include "common/json.h"
 
 /*
- * Number of operations in each nested transaction, if a patch is too large for a single
- * transaction.
+ * A patch that is too large for one transaction is split into nested transactions of this many
+ * operations each.
  */
 #define GROUP_OPS 112
 

@@ -5,8 +5,8 @@
  *   {"host": "db1.example", "port": "5432", "old/name": null}
  *
  * The format is a JSON merge patch (RFC 7396), restricted to a flat object with string values. A
- * null value deletes the key. The body is scanned in place with common/json.h, because building a
- * JSON tree for a few dozen megabyte-sized bodies would block apid long enough to appear hung.
+ * null value deletes the key. The body is scanned in place with common/json.h. Building JSON trees
+ * would be too slow: a few dozen bodies of a megabyte each would make apid appear hung.
  */
 #ifndef METASTORE_APID_REST_PATCH_H
 #define METASTORE_APID_REST_PATCH_H

@@ -10,8 +10,8 @@
 #include "common/kv/kv.h"
 
 /*
- * Returns the response to a GET that found the key: 200, or 304 or 412 as the request's conditions
- * require (RFC 9110 13.2.2). The response borrows the value of `kv`.
+ * Returns the response to a GET that found the key. The status is 200, unless the request's
+ * conditions call for 304 or 412 (RFC 9110 13.2.2). The response borrows the value of `kv`.
  */
 struct response read_response_for_key(const struct api_request *request, const struct ms_kv *kv);
 

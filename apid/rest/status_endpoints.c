@@ -37,7 +37,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     if (store.has_raft) {
         /*
          * The shared status page holds the last Raft state that raftd wrote. If raftd is down,
-         * trust the leader in that state for one election timeout.
+         * assume for one election timeout that the leader recorded there is still the leader.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;

@@ -111,8 +111,8 @@ static void on_written(void *ctx, const struct store_result *result)
  * returns the number of comparisons. For a single key, RFC 9110 13.1 applies.
  *
  * For a prefix, "If-None-Match: *" requires that no key has the prefix, and "If-Match: *" requires
- * that at least one key has it. If-Match with a revision also requires that none of those keys was
- * modified after that revision.
+ * that at least one key has it. If-Match with a revision requires that at least one key has the
+ * prefix, and that no such key was modified after that revision.
  */
 static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
                            struct ms_compare out[2])

@@ -37,9 +37,9 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 }
 
 /*
- * Returns true once the store's applied index has reached the read floor, which is the lowest index
- * at which reads are allowed. Below the floor, a rebuilt store could return older data than clients
- * have already seen.
+ * Returns true once the store's applied index has reached the read floor, the lowest index at which
+ * reads are allowed. Below the floor, a rebuilt store could return data that is older than what
+ * clients have already seen.
  */
 static bool passes_floor(struct barrier *barrier)
 {
@@ -55,8 +55,8 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if the leader lease is valid. This function reads the clock after `status` was
- * copied, so a lease that is valid now was also valid for the commit index in `status`.
+ * Returns true if the leader lease is valid. The clock is read after `status` was copied. If the
+ * lease has not expired now, it had not expired when the commit index in `status` was read.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -85,7 +85,8 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     }
     if (is_sole_voter(&status) || holds_lease(barrier, &status)) {
         /*
-         * Another member may have acknowledged a write that is committed but not yet applied here.
+         * Wait for the commit index. Another member might have acknowledged a write that is
+         * committed but not yet applied on this node.
          */
         *index = status.commit > barrier->floor ? status.commit : barrier->floor;
         return has_applied(barrier, *index) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -150,9 +151,9 @@ static raft_index lowest_awaited_index(const struct barrier *barrier)
 }
 
 /*
- * Serves the reads whose required index has been applied, until this event loop iteration's limit
- * on bytes read is reached. Serving one read may cancel any other read, so no pointer to a read is
- * kept across the serve callback.
+ * Serves the reads whose required index has been applied. Stops when the limit on bytes read per
+ * event loop iteration is reached. Serving one read can cancel any other read, so no pointer to a
+ * read is kept across the serve callback.
  */
 static void serve_applied(struct barrier *barrier, raft_index applied)
 {
@@ -288,9 +289,9 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Move the reads that are waiting for an index to be applied to the queue of reads that wait
-     * for the store to open. Their indexes remain valid, but it is simpler to check each read again
-     * when the store reopens.
+     * Make the reads that were waiting for an applied index wait for the store to open instead.
+     * Their indexes remain valid, but it is simpler to check each read again when the store
+     * reopens.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

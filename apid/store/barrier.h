@@ -29,7 +29,10 @@ struct barrier_read {
     struct ms_queue_node node;
     /* the read may run once this log index is applied; set as soon as the index is known */
     raft_index index;
-    /* if not 0, the read needs no ReadIndex and waits for this index; see barrier_check_from() */
+    /*
+     * if not 0, the read waits until this Raft index is applied, and needs no ReadIndex; see
+     * barrier_check_from()
+     */
     raft_index from;
     bool serializable;
 };
@@ -51,8 +54,8 @@ struct barrier_port {
     bool (*applied)(void *ctx, raft_index *out);
     /*
      * request_index() sends READ_INDEX to raftd, and wait_applied() sends WAIT_APPLIED to storaged.
-     * Each returns false if its message cannot be sent now. The next barrier_pump() then tries
-     * again.
+     * Each callback returns false if its message cannot be sent now. The next barrier_pump() then
+     * tries again.
      */
     bool (*request_index)(void *ctx, uint64_t request);
     bool (*wait_applied)(void *ctx, uint64_t request, raft_index index);
@@ -95,7 +98,7 @@ enum barrier_wait {
     BARRIER_NOW,         /* the read can run immediately */
     BARRIER_FOR_STORE,   /* the store is not open */
     BARRIER_FOR_INDEX,   /* a read index is needed */
-    BARRIER_FOR_APPLIED, /* the store must first apply an index */
+    BARRIER_FOR_APPLIED, /* the read must wait until the store has applied a given Raft index */
 };
 
 /*
@@ -105,8 +108,8 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
 
 /*
  * Returns the condition that a new read must wait for. Sets *index for BARRIER_NOW and
- * BARRIER_FOR_APPLIED. If the result is BARRIER_NOW but this event loop iteration has reached its
- * limit on bytes read, the caller queues the read with BARRIER_FOR_APPLIED.
+ * BARRIER_FOR_APPLIED. Even after BARRIER_NOW, the read may have to wait because of the limit on
+ * bytes read per event loop iteration. The caller then queues the read with BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 

@@ -138,7 +138,7 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 
 bool inflight_rejected(struct inflight_op *op)
 {
-    /* ignore the rejection if every sent copy of the operation has already been rejected */
+    /* count the rejection only if a sent copy of the operation is still outstanding */
     if (op->copies > 0) {
         op->copies--;
         return op->copies == 0;

@@ -26,15 +26,15 @@
  * it.
  */
 struct inflight_op {
-    uint64_t seq; /* 0 while not in a table */
+    uint64_t seq; /* sequence number, or 0 while the operation is not in an in-flight table */
     struct ms_queue_node order;
     /* links the operation into the table's `unsent` or `sent` queue */
     struct ms_queue_node send_node;
     struct ms_hash_node by_seq;
     struct ms_instant sent_at; /* time at which the operation was last sent */
     /*
-     * number of copies of the operation that were sent and not rejected; any copy may still be
-     * applied
+     * number of copies of the operation that were sent and not rejected; any of these copies might
+     * still be applied
      */
     uint32_t copies;
     bool sent;
@@ -50,8 +50,8 @@ struct inflight {
 };
 
 /*
- * Initializes a table for up to limit operations. The table must not be moved in memory afterwards.
- * Returns MS_ENOMEM on failure.
+ * Initializes an in-flight table that holds at most `limit` operations. The table must not be moved
+ * in memory afterwards. Returns MS_ENOMEM on failure.
  */
 int inflight_init(struct inflight *table, size_t limit);
 
@@ -59,8 +59,8 @@ int inflight_init(struct inflight *table, size_t limit);
 void inflight_fini(struct inflight *table);
 
 /*
- * Adds op as unsent, with the next sequence number. Returns MS_EFULL, leaving op unchanged, if the
- * table is full.
+ * Assigns the next sequence number to op and adds op to the queue of unsent operations. Returns
+ * MS_EFULL, leaving op unchanged, if the table is full.
  */
 int inflight_add(struct inflight *table, struct inflight_op *op);
 
@@ -104,8 +104,9 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out);
 
 /*
- * Records that one copy of op was rejected. Returns true if no other copy is outstanding, so that
- * op cannot be applied unless it is sent again. Returns false if another copy may still be applied.
+ * Records that one sent copy of op was rejected. Returns true if no other copy is outstanding; op
+ * then cannot be applied unless it is sent again. Returns false if another copy might still be
+ * applied.
  */
 bool inflight_rejected(struct inflight_op *op);
 

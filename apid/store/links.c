@@ -38,8 +38,8 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for an engine that only storaged can read. The store is always treated as
- * replaced, because a restarted storaged may have a lower applied index.
+ * Handles STORE_OPENED for an engine that only storaged can read. A restarted storaged can have a
+ * lower applied index than before, so the store is always treated as a new store.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -50,8 +50,8 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 
 /*
  * Handles a failure to allocate memory for a result from storaged. storaged is not at fault, so the
- * IPC link stays open. If the result is for a read, the read fails at once. If it is for a
- * proposal, the proposal waits until the result is resent or its deadline passes.
+ * IPC link stays open. A read whose result was dropped fails at once. A proposal keeps waiting
+ * until its result is resent or its deadline passes.
  */
 static void on_out_of_memory(struct store *store, const struct ms_ipc_message *message)
 {
@@ -267,8 +267,8 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
             /*
-             * The memory engine's file was removed, or the crash of storaged may have corrupted it.
-             * The restarted storaged will rebuild the file.
+             * The memory engine's file was removed, or might have been corrupted when storaged
+             * crashed. The restarted storaged will rebuild the file.
              */
             reads_close_view(store);
         }

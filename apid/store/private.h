@@ -30,7 +30,8 @@ struct worker_link {
     struct ms_link link; /* closed while the worker is down */
     void *doorbell;
     struct ms_instant down_since; /* time at which the link closed; valid only while it is closed */
-    bool has_received; /* a message arrived on this link, proving that the worker has started */
+    /* true once a message has arrived on this link, which proves that the worker has started */
+    bool has_received;
     /* time at which the worker went down; valid only while has_received is false */
     struct ms_instant silent_since;
 };
@@ -64,7 +65,8 @@ struct store {
 
     struct inflight proposals;
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
-    bool is_full;                  /* the engine is full, as reported by storaged */
+    /* true if storaged has reported that the storage engine is full */
+    bool is_full;
     /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
     uint32_t alarms;
     uint64_t known_revision; /* highest revision seen in any result */
@@ -208,8 +210,8 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles a PROPOSE_REJECTED message from raftd. The proposal fails if the rejection is final and
- * no other copy of the proposal may still be applied.
+ * Handles a PROPOSE_REJECTED message from raftd. The proposal fails only if the rejection is final
+ * and every sent copy of the proposal has been rejected.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
@@ -269,7 +271,10 @@ void holds_pump(struct store *store, struct ms_instant now);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
 
-/* Starts a read that storaged performs. storaged runs the read once req->gate.index is applied. */
+/*
+ * Starts a read through storaged, which runs the read once the Raft index req->gate.index has been
+ * applied.
+ */
 void remote_start(struct store *store, struct store_read_request *req);
 
 /* Sends unsent read requests to storaged until the IPC ring buffer is full. */

@@ -57,8 +57,8 @@ static bool list_has_put(const struct ms_op_list *list)
 }
 
 /*
- * Returns true if the proposal may grow the store. Other proposals are accepted even when the
- * engine is full.
+ * Returns true if the proposal could increase the size of the store. Proposals that cannot are
+ * accepted even when the engine is full.
  */
 static bool grows_store(const struct store_proposal *proposal)
 {
@@ -163,9 +163,9 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * Returns true on a follower with a known leader. Such a node forwards proposals and cannot detect
- * their loss. A leader can detect lost proposals, and a node without a leader delays or rejects
- * proposals.
+ * Returns true if this node is a follower with a known leader, and therefore forwards its
+ * proposals. Only such a node can lose a proposal without noticing. A leader detects lost
+ * proposals, and a node without a leader delays or rejects proposals.
  */
 static bool is_forwarding(const struct store *store)
 {
@@ -246,7 +246,7 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
         return;
     }
     /*
-     * If another copy of the proposal may be in the Raft log, keep waiting for its result or for
+     * If another copy of the proposal might be in the Raft log, keep waiting for its result or for
      * the deadline.
      */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {

@@ -68,7 +68,7 @@ static bool read_view(struct store *store, const struct store_read_request *req)
     return rc != MS_EAGAIN;
 }
 
-/* Returns true if apid can perform the read without storaged. */
+/* Returns true if apid can perform the read directly on the memory engine, without storaged. */
 static bool is_for_view(const struct store *store, const struct store_read_request *req)
 {
     return store->options.storage == MS_STORAGE_MEMORY && req->leases == NULL;
@@ -352,8 +352,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * leave half of this iteration's limit on bytes read for new reads, no matter how many
-         * reads are queued
+         * however many reads are queued, reserve half of this event loop iteration's read limit (in
+         * bytes) for new reads
          */
         store->iteration_bytes = half;
     }

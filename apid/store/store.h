@@ -6,9 +6,9 @@
  * The store communicates with raftd and storaged, retries when either restarts, and enforces
  * deadlines.
  *
- * The caller allocates each call, so pending calls need no allocation here. The caller sets the
- * public fields and zeroes the private ones. The struct and everything it points to must then stay
- * valid until one of these happens:
+ * The caller allocates the struct of each call, so the store allocates nothing for pending calls.
+ * The caller sets the public fields and zeroes the private ones. The struct and everything it
+ * points to must then stay valid until one of these happens:
  *
  *   - call.done is called. It is called exactly once, possibly before the function returns.
  *   - The caller cancels the call with store_cancel(). call.done is not called in that case.
@@ -51,7 +51,7 @@ struct store;
 
 enum store_status {
     STORE_OK, /* the store call completed; store_result.code holds its outcome */
-    /* With the following statuses, the store call had no effect. */
+    /* Each of the following statuses means that the store call had no effect. */
     STORE_BUSY, /* too many store calls are pending */
     STORE_TOO_LARGE,
     STORE_CLUSTER_VERSION, /* the command requires a later cluster version */
@@ -66,8 +66,8 @@ enum store_status {
     STORE_FAILED,
     STORE_READ_TIMEOUT,
     /*
-     * With the following statuses, the outcome is unknown. The call may have taken effect, or may
-     * do so later.
+     * Each of the following statuses means that the outcome is unknown. The store call might have
+     * taken effect, or might take effect later.
      */
     STORE_TIMEOUT,
     STORE_REMOVED_IN_FLIGHT,
@@ -79,11 +79,11 @@ enum store_status {
  * apply to that kind of call are 0.
  */
 struct store_result {
-    enum store_status status; /* unless this is STORE_OK, all other fields are 0 */
+    enum store_status status; /* if the status is not STORE_OK, all other fields are 0 */
     uint32_t code;     /* enum ms_result_code, or enum ms_member_code for a membership change */
     uint64_t revision; /* store revision; for MS_COMMAND_PUT, the key's mod revision */
     const struct ms_op_result *op; /* result of a successful operation */
-    /* raw result body, backup chunk, or the error text of a membership change */
+    /* the encoded result, a backup chunk, or the error text of a membership change */
     const uint8_t *body;
     size_t body_bytes;
     /* result of a lease read; `body` holds the payload (common/ipc/lease_info.h) */
@@ -119,7 +119,8 @@ struct store_call {
 struct store_proposal {
     struct store_call call;
     struct ms_command command; /* the store fills in the command's id, ack_seq and body */
-    const struct ms_op *op;    /* for MS_COMMAND_OP; must have passed ms_op_check() */
+    /* the operation of an MS_COMMAND_OP command; must have passed ms_op_check() */
+    const struct ms_op *op;
     /* extra memory that the caller holds for op; counts toward calls_bytes_max */
     size_t held_bytes;
     /*
@@ -139,9 +140,9 @@ void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* A request for one page of events in a key range. */
 struct store_history {
-    /* if this request has a filter callback, the callback receives the store call's `ctx` */
+    /* the events to read; the filter callback, if any, receives the store call's `ctx` */
     struct ms_events_request request;
-    raft_index index; /* the read waits until this index is applied */
+    raft_index index; /* the history read waits until this Raft index is applied */
     /*
      * Called with call.ctx for each event in the page. The event is valid only during the callback,
      * and the callback must not call the store. If the callback returns an error, the read fails
@@ -158,8 +159,8 @@ struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
     /*
-     * A lease query. The size of its result is limited, and result.leases gives the position at
-     * which to continue.
+     * A lease query. A result of limited size is returned, and result.leases tells the caller where
+     * the next query should continue.
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
@@ -215,8 +216,8 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A membership change. The request is never resent, even if raftd dies. raftd may already have
- * forwarded the request to the leader, and a second copy could undo a later change.
+ * A membership change. The request is never resent, even if raftd dies, because raftd might already
+ * have forwarded the request to the leader. A second copy could undo a later change.
  */
 struct store_member_change {
     struct store_call call;
@@ -285,7 +286,11 @@ struct store_loop {
      */
     void *(*watch)(void *loop, int fd, void (*on_readable)(void *ctx), void *ctx,
                    struct ms_err *err);
-    void (*unwatch)(void *watch); /* accepts NULL; may be called from within on_readable */
+    /*
+     * Cancels a registration that watch() returned. Accepts NULL, and may be called from within
+     * on_readable.
+     */
+    void (*unwatch)(void *watch);
     void *loop;
 };
 
@@ -299,8 +304,8 @@ struct store_options {
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
     size_t calls_bytes_max;    /* limit on the memory held by pending store calls */
     /*
-     * Limit on the bytes read from the memory engine in one event loop iteration. It keeps a burst
-     * of large reads from blocking the loop for so long that apid appears hung.
+     * Limit on the bytes read from the memory engine in one event loop iteration. Without the
+     * limit, a burst of large reads could block the loop and make apid appear hung.
      */
     size_t iteration_bytes_max;
     enum ms_storage_kind storage;
@@ -354,8 +359,8 @@ struct store_health {
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
     uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
     /*
-     * like storaged_down_ms, but keeps counting until the restarted storaged sends its first
-     * message
+     * time since the link to storaged closed; unlike storaged_down_ms, it keeps counting until the
+     * restarted storaged sends its first message
      */
     uint64_t storaged_silent_ms;
 };

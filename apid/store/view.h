@@ -25,7 +25,10 @@ struct view {
     uint64_t epoch;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
-    /* a read transaction is open, so completion callbacks must not start another transaction */
+    /*
+     * true while a read transaction is open; completion callbacks must then not start another
+     * transaction
+     */
     bool in_transaction;
 };
 

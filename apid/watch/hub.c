@@ -75,7 +75,10 @@ struct dispatch {
     struct watch_event *copy; /* Shared copy of the event, created for the first matching watch. */
 };
 
-/* Makes a watch unsynced, so that it reads `revision` and later revisions from history. */
+/*
+ * Marks a watch as unsynced (lagging). The watch then reads its events from history, starting at
+ * `revision`.
+ */
 static void mark_unsynced(struct watch *watch, uint64_t revision)
 {
     if (watch->open != NULL) {
@@ -182,8 +185,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /* ---- reading new events ---- */
 
 /*
- * Marks all watches as unsynced, because compaction removed the revision that the hub was reading.
- * Each watch then checks history to see whether it missed events.
+ * Marks all watches as unsynced (lagging), because compaction removed the revision that the hub was
+ * reading. Each watch then reads history to find out whether it missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {
@@ -232,8 +235,8 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * If a revision is now complete, queue its messages first, so that they precede any progress
-     * notification for that revision.
+     * If all events of a revision have now been dispatched, queue the revision's messages first.
+     * They must precede any progress notification for that revision.
      */
     if (page->next.revision > hub->open_revision) {
         close_revision(hub);
@@ -242,8 +245,8 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
     }
     /*
-     * Never move the hub's position in history backward. A store that is being rebuilt may report
-     * an earlier position than before.
+     * Never move the hub's position in the event history backward. A store that is being rebuilt
+     * can report an earlier position than before.
      */
     if (page->next.revision > hub->next.revision ||
         (page->next.revision == hub->next.revision && page->next.sub > hub->next.sub)) {
@@ -347,7 +350,7 @@ static bool is_needed(const struct watch_hub *hub)
 
 /*
  * Stops reading events when there are no watch streams, so that writes to the store do not wake
- * this process.
+ * apid.
  */
 static void go_idle(struct watch_hub *hub)
 {

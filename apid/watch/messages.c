@@ -155,8 +155,8 @@ void message_ready(struct message *message)
 /* ---- sending ---- */
 
 /*
- * Returns how many of a message's events, starting at position `first`, go into the next fragment
- * when the message is split.
+ * Returns the number of events in the next fragment of a message that is being split. `first` is
+ * the array index of the fragment's first event.
  */
 static size_t fragment_length(const struct message *message, size_t first)
 {

@@ -22,8 +22,8 @@
 #include "common/ipc/metrics.h"
 
 /*
- * When a stream has this many unsent bytes, its watches become unsynced and later catch up from
- * history. The events of a single large revision may exceed this limit.
+ * When a stream has this many unsent bytes, its watches stop receiving new events directly and
+ * later catch up from history. The events of a single large revision can exceed this limit.
  */
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
@@ -34,8 +34,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * If a synced watch's message for one revision exceeds this size, the watch becomes unsynced. This
- * is also the target size of each fragment when a large message is split.
+ * If the message for one revision exceeds this size, the watch becomes unsynced and reads that
+ * revision from history. This is also the target size of each fragment when a large message is
+ * split.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -61,7 +62,10 @@ enum message_kind {
 struct message {
     struct ms_queue_node node;        /* Links the message into hub->open or hub->ready. */
     struct ms_queue_node stream_node; /* Links the message into stream->messages. */
-    /* The watch that the message is for. Valid only while the message is in hub->open. */
+    /*
+     * The watch that will receive the message. Valid only while the message is being built (in
+     * hub->open).
+     */
     struct watch *watch;
     struct watch_stream *stream;
     enum message_kind kind;
@@ -70,14 +74,15 @@ struct message {
     /* The store's current revision. For MESSAGE_COMPACTED, the compaction revision instead. */
     uint64_t revision;
     /*
-     * True if the next message holds more events with the same revision as this message's last
-     * event.
+     * True if this message ends in the middle of a revision. The next message continues that
+     * revision.
      */
     bool is_fragment;
     size_t bytes; /* Total size of the events. */
     size_t count;
     size_t capacity;
-    struct watch_event **events; /* The message holds a reference to each event. */
+    /* The message's events. The message holds a reference to each event. */
+    struct watch_event **events;
     /* Inline storage for `events` in the common case of a single event. */
     struct watch_event *inline_event;
 };
@@ -119,8 +124,8 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Links the watch into hub->unsynced or stream->parked. The node is in neither queue while a
-     * struct reader is reading history for the watch.
+     * Links the watch into hub->unsynced or stream->parked. The node is in neither queue while
+     * history is being read for the watch.
      */
     struct ms_queue_node node;
     struct watch *watch;
@@ -135,7 +140,7 @@ struct reader {
     struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* The events read so far, or NULL. */
-    /* Number of leading events in `message` that belong to complete revisions. */
+    /* Number of events at the start of `message` whose revisions have been read completely. */
     size_t complete_count;
     uint64_t last_revision; /* Revision of the last event read, which may be incomplete. */
     uint64_t bare_revision; /* First revision read that lacked a previous value, or 0. */
@@ -162,8 +167,8 @@ struct watch_hub {
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
     /*
-     * Time at which storaged committed the newest ready-to-send events to the storage engine, or 0
-     * if there are no such events. Used to measure watch delay.
+     * Time at which storaged wrote the newest ready-to-send events to the storage engine, or 0 if
+     * no events are ready to send. Used to measure the delay of watch events.
      */
     struct ms_instant commit_at;
     /*
@@ -189,8 +194,9 @@ struct watch_hub {
      * progress_due.
      */
     struct ms_queue streams[WATCH_INTERVAL_COUNT];
-    struct ms_queue progress_requests; /* Streams with a pending progress request. */
-    struct ms_queue waiting;           /* Streams waiting for their on_ready callback. */
+    /* Streams whose client is waiting for a progress notification that it requested. */
+    struct ms_queue progress_requests;
+    struct ms_queue waiting; /* Streams waiting for their on_ready callback. */
     bool is_draining;
     bool is_in_outage; /* Whether there was an outage when streams_end() last ran. */
 
@@ -202,7 +208,8 @@ struct watch_hub {
     size_t unsynced_count;
     size_t bytes;        /* Memory used by all watches. */
     size_t queued_bytes; /* Bytes queued for all streams. */
-    size_t failed_count; /* Number of streams with has_failed set. */
+    /* Number of streams that have been marked as failed (has_failed is true). */
+    size_t failed_count;
 };
 
 /* Returns the key range of a watch. The result points into the watch. */
@@ -217,7 +224,7 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
 /* ---- hub.c ----------------------------------------------------------------------------------- */
 
 /*
- * Returns true if the hub has already started dispatching the revision given in `from`. A watch
+ * Returns true if the hub has already started dispatching the events of revision `from`. A watch
  * that starts at that revision must read from history.
  */
 static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
@@ -239,7 +246,7 @@ void streams_init(struct watch_hub *hub);
 /* Queues the progress notifications that are due. */
 void streams_pump(struct watch_hub *hub, struct ms_instant now);
 
-/* Ends the streams that have failed, or all streams if the hub is draining. */
+/* Ends the streams that have failed. During a graceful shutdown, ends all streams. */
 void streams_end(struct watch_hub *hub);
 
 /*
@@ -284,7 +291,7 @@ size_t event_bytes(const struct ms_event *event);
 /* Returns a copy of the event with one reference, or NULL if out of memory. */
 struct watch_event *event_create(const struct ms_event *event);
 
-/* Drops a reference, and frees the event with the last reference. Accepts NULL. */
+/* Drops one reference to the event, and frees the event if no references remain. Accepts NULL. */
 void event_release(struct watch_event *event);
 
 /* Creates an empty, unqueued message for the watch's stream. Returns NULL if out of memory. */
@@ -312,7 +319,7 @@ bool messages_send_next(struct watch_hub *hub);
 void messages_discard(struct watch_stream *stream, int64_t id);
 
 /*
- * Marks a stream as failed because events cannot be delivered without gaps, usually for lack of
+ * Marks a stream as failed because some of its events cannot be delivered, usually for lack of
  * memory. The next watch_send() ends the stream.
  */
 void stream_fail(struct watch_stream *stream);

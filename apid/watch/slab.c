@@ -17,7 +17,10 @@ struct slot {
 struct block {
     struct ms_queue_node node; /* Linked into slab->blocks unless the block is full. */
     struct slot *free;         /* List of freed slots. */
-    /* Offset of the first slot that was never used. Untouched pages need no physical memory. */
+    /*
+     * Offset of the first slot that has never been used. The memory pages beyond this offset are
+     * untouched, so they need no physical memory.
+     */
     size_t fresh_at;
     size_t used;
 };

@@ -119,8 +119,8 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 
 /*
  * Returns true if the watch's start revision is beyond the next revision that the hub will
- * dispatch. A progress notification for such a watch could make the client resume from a revision
- * that it has already received from another member.
+ * dispatch. Such a watch must get no progress notification. The client would resume from the
+ * reported revision, and could get events that it has already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {

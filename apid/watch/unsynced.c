@@ -2,9 +2,9 @@
  * Replays history to unsynced watches, one page at a time.
  *
  * A fixed number of readers serve the unsynced watches round-robin. A reader queues a message as
- * soon as it has a complete revision, and then moves to the next watch. A watch whose client has a
- * full backlog is paused until the client catches up. A watch that reaches the hub's position
- * becomes synced.
+ * soon as it has a complete revision, and then moves to the next watch. A watch whose stream has
+ * too much unsent data is paused until the client reads that data. A watch that reaches the hub's
+ * position becomes synced.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -112,8 +112,8 @@ void watch_stream_drained(struct watch_stream *stream)
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /*
- * Queues the first `count` events that the history reader collected for sending, and discards the
- * rest.
+ * Queues the first `count` events of a history reader for sending, and discards the reader's other
+ * events.
  */
 static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
@@ -217,9 +217,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history when more pages follow. The events of complete revisions are queued for
- * sending, and an incomplete revision at the end is read again later. If no revision is complete
- * yet, the reader continues with the next page.
+ * Handles a page of history that is not the last page. The events of complete revisions are queued
+ * for sending. If the page ends in the middle of a revision, that revision is read again later. If
+ * no revision is complete yet, the reader continues with the next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -322,8 +322,8 @@ static bool can_assign_reader(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the history reader has a watch to read for. An idle reader is first assigned the
- * next waiting watch.
+ * Assigns the next waiting watch to a history reader if the reader is idle. Returns true if the
+ * reader now has a watch.
  */
 static bool acquire_watch(struct reader *reader)
 {

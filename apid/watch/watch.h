@@ -48,8 +48,8 @@ struct watch_message {
     size_t count;
     bool has_prev; /* True if the watch requested previous values. */
     /*
-     * True if the next message holds more events with the same revision as this message's last
-     * event.
+     * True if this message ends in the middle of a revision. The next message continues that
+     * revision.
      */
     bool is_fragment;
 };
@@ -69,7 +69,7 @@ struct watch_calls {
     void (*on_events)(void *ctx, const struct watch_message *message);
     /*
      * Reports that a watch was canceled because it needs revisions that were compacted.
-     * compact_revision is the revision of the compaction.
+     * compact_revision is the revision up to which history was compacted.
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
@@ -143,8 +143,8 @@ void watch_stream_drained(struct watch_stream *stream);
 
 /*
  * Requests a progress notification for the whole stream. Once every watch of the stream is synced,
- * on_progress is called with WATCH_ALL. However, the request is dropped if any watch then has a
- * start revision beyond the next revision that the hub will dispatch.
+ * on_progress is called with WATCH_ALL. The request is dropped if a watch starts in the future,
+ * that is, beyond the next revision that the hub will dispatch.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -155,8 +155,9 @@ enum watch_flag {
     WATCH_NO_PUTS = 2,
     WATCH_NO_DELETES = 4,
     WATCH_PROGRESS = 8,
-    WATCH_FRAGMENTS = 16, /* A large revision may be split across several messages. */
-    /* The watch's first message may combine the events from several pages of history. */
+    /* Allows the events of a large revision to be split across several messages. */
+    WATCH_FRAGMENTS = 16,
+    /* Allows the watch's first message to combine the events from several pages of history. */
     WATCH_BATCH = 32,
 };
 
@@ -207,8 +208,8 @@ struct watch_options {
     struct ms_metrics *metrics;
     uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
     /*
-     * Returns true if another more_bytes bytes fit within the global limit on unsent data. If they
-     * do not fit, watches become unsynced.
+     * Returns true if more_bytes of additional output fit within the global limit on unsent data.
+     * If the output does not fit, the watches become unsynced and later catch up from history.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;

@@ -105,7 +105,7 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
     if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
         return NULL;
     }
-    /* sizeof(struct watch) includes padding and may exceed the allocation. */
+    /* Do not use sizeof(struct watch), which includes padding and can exceed the allocated size. */
     memset(watch, 0, offsetof(struct watch, data));
     watch->stream = stream;
     watch->id = id;

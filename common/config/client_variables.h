@@ -1,6 +1,6 @@
 /*
- * Environment variables of metastorectl. The server rejects unknown METASTORE_* variables but
- * ignores these, so that both programs can run from the same shell.
+ * Environment variables of metastorectl. The server ignores these variables instead of rejecting
+ * them as unknown, so that both programs can run from the same shell.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H
 #define METASTORE_COMMON_CONFIG_CLIENT_VARIABLES_H

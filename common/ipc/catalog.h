@@ -22,8 +22,8 @@
 #include "common/types.h"
 
 /*
- * A link is a pair of shared-memory ring buffers between two workers. In each comment below, the
- * worker named first is the link's "left" end.
+ * A link is a pair of shared-memory ring buffers between two workers. The two ends of a link are
+ * called left and right. The comment on each link kind names the left worker first.
  */
 enum ms_link_kind {
     MS_LINK_API_RAFT = 1, /* apid <-> raftd: proposals and ReadIndex requests */
@@ -119,8 +119,8 @@ enum ms_ipc_type {
 struct ms_propose {
     struct ms_op_id id;
     /*
-     * deadline on CLOCK_BOOTTIME; raftd may reject the proposal if there is still no leader at that
-     * time
+     * deadline on CLOCK_BOOTTIME; raftd is allowed to reject the proposal if there is still no
+     * leader at that time
      */
     uint64_t deadline_ns;
 };
@@ -130,7 +130,10 @@ enum ms_reject_reason {
     MS_REJECTED_NO_SPACE = 2, /* the log's disk is out of space */
     MS_REJECTED_BUSY = 3,     /* too many uncommitted entries */
     MS_REJECTED_TOO_LARGE = 4,
-    /* this node was removed, so no copy of the proposal will get a result */
+    /*
+     * this node was removed from the cluster, so it will receive no result for the proposal or for
+     * any resent copy
+     */
     MS_REJECTED_REMOVED = 5,
     MS_REJECTED_RETRY_LATER = 6, /* resend the proposal after the next PROPOSALS_LOST message */
     MS_REJECTED_VERSION = 7,     /* the command is not valid in the current cluster version */
@@ -138,7 +141,7 @@ enum ms_reject_reason {
 
 /*
  * PROPOSE_REJECTED: one copy of a proposal did not enter the Raft log. If apid resent the proposal,
- * another copy may still be applied.
+ * another copy might still be applied.
  */
 struct ms_propose_rejected {
     struct ms_op_id id;
@@ -251,10 +254,11 @@ struct ms_log_durable {
  * acknowledged like LOG_APPEND. raftd sends the entry to the state machine only after the
  * acknowledgment, so a state machine rebuilt from the log finds every membership that it needs.
  *
- * The membership record is discarded if a later LOG_APPEND overwrites the entry at `index`. Records
- * are written only for committed configuration changes, and for every such change, even if it has
- * no effect. The index of the newest record is therefore a lower bound on the commit index, and no
- * configuration change after that index has been applied yet.
+ * The membership record is discarded if a later LOG_APPEND overwrites the entry at `index`. Two
+ * rules apply: a record is written only for a committed configuration change, and every such change
+ * gets a record, even if the change has no effect. The first rule makes the index of the newest
+ * record a lower bound on the commit index. The second rule means that no configuration change
+ * after that index has been applied yet.
  */
 struct ms_log_conf {
     uint64_t seq;
@@ -286,8 +290,8 @@ enum ms_log_space_level {
 
 /*
  * LOG_SPACE: reports that the log's disk space level has changed, or that a write stall has started
- * or ended. raftd rejects proposals that the level does not allow with MS_REJECTED_NO_SPACE. During
- * a write stall, commands that grow the store wait while storaged reclaims space.
+ * or ended. If the level does not allow a proposal, raftd responds with MS_REJECTED_NO_SPACE.
+ * During a write stall, commands that grow the store wait while storaged reclaims space.
  */
 struct ms_log_space {
     uint32_t level; /* enum ms_log_space_level */
@@ -415,7 +419,7 @@ struct ms_state_status {
 /*
  * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses the session id, and
  * several sessions may be open. If no snapshot includes the entry at min_index, storaged first
- * creates a new snapshot. This is needed because a new member cannot start from a snapshot taken
+ * creates a new snapshot. min_index exists because a new member cannot start from a snapshot taken
  * before the member was added.
  *
  * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
@@ -427,7 +431,10 @@ struct ms_state_status {
  */
 struct ms_snap_open {
     uint64_t session;
-    /* minimum snapshot index, which must already be applied; 0 accepts any snapshot */
+    /*
+     * lowest acceptable snapshot index, or 0 for any snapshot; the entry at this index must already
+     * be applied
+     */
     raft_index min_index;
 };
 
@@ -531,7 +538,8 @@ struct ms_snap_abandon {
  * this link.
  *
  * If raftd or storaged dies before that response, storaged completes the installation by itself.
- * APPLY_STATE therefore always reports an applied index from which the log continues without a gap.
+ * There is therefore never a gap between the applied index in APPLY_STATE and the first entry of
+ * the Raft log.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -639,7 +647,7 @@ enum ms_store_read_kind {
 
 /* STORE_READ: performs any read that STORE_GET does not cover. The response is STORE_RESULT. */
 struct ms_store_read {
-    uint64_t request; /* never 0 */
+    uint64_t request; /* request id; never 0 */
     raft_index index;
     uint64_t deadline_ns; /* CLOCK_BOOTTIME; 0 means no deadline */
     uint32_t kind;        /* enum ms_store_read_kind; selects the union member */
@@ -647,8 +655,8 @@ struct ms_store_read {
     union {
         struct {
             /*
-             * get.page_bytes of a range read (its page size limit), which the encoded operation
-             * does not include
+             * page size limit of a range read (get.page_bytes); sent here because the encoded
+             * operation does not include this field
              */
             uint64_t page_bytes;
         } op;
@@ -667,8 +675,8 @@ struct ms_store_result {
     uint64_t request;
     uint32_t code; /* enum ms_result_code */
     /*
-     * 1 if storaged rejected the read because it has too many large reads queued or is out of
-     * memory; the code and payload are then unset
+     * 1 if storaged rejected the read for lack of memory or because too many large reads are
+     * queued; the code and payload are then unset
      */
     uint32_t is_busy;
 };

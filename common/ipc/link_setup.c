@@ -10,7 +10,10 @@
 
 #include "common/ipc/link.h"
 
-/* For each link kind, the name of its rings in /proc and the roles at its two ends. */
+/*
+ * For each link kind, the name under which its ring buffers appear in /proc, and the process roles
+ * at its two ends.
+ */
 static const struct {
     const char *ring_name;
     enum ms_role left;
@@ -64,8 +67,9 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    struct ms_err *err)
 {
     /*
-     * Maps each descriptor of a link's left end to its role at the right end. The two ends swap the
-     * incoming and outgoing rings, and the two wakeup eventfds.
+     * Maps each descriptor of a link's left end to its purpose at the right end. One end's incoming
+     * ring is the other end's outgoing ring, and the two wakeup eventfds are swapped in the same
+     * way.
      */
     static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,
@@ -118,7 +122,10 @@ out:
     return rc;
 }
 
-/* Returns true if self_role and the peer's role are the two ends of this link kind. */
+/*
+ * Returns true if this kind of link connects a process with self_role to a process with the peer's
+ * role.
+ */
 static bool roles_match(const struct ms_link_info *info, enum ms_role self_role)
 {
     enum ms_role left;

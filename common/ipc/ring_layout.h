@@ -25,13 +25,16 @@
 #define MS_RING_CACHE_LINE   64
 
 struct ms_ring_region {
-    /* Written once by ms_ring_create. */
+    /* These fields are written only once, by ms_ring_create(). */
     uint64_t magic;
     uint64_t version;
     uint64_t capacity_bytes;
     uint64_t generation;
 
-    /* Fields written by different sides are on separate cache lines. */
+    /*
+     * Fields that the producer writes and fields that the consumer writes are on separate cache
+     * lines.
+     */
     /* written by the consumer; all bytes before this position are free for reuse */
     alignas(MS_RING_CACHE_LINE) _Atomic uint64_t head;
     /* written by the producer; all bytes before this position are visible to the consumer */

@@ -15,9 +15,14 @@
 
 /* Alarm kinds and actions use the same numbers as etcd's API. */
 enum ms_alarm_kind {
-    MS_ALARM_ANY = 0,      /* wildcard, valid only in queries */
-    MS_ALARM_NO_SPACE = 1, /* rejects puts, transactions that contain puts, and lease grants */
-    MS_ALARM_CORRUPT = 2,  /* rejects all commands that modify keys */
+    MS_ALARM_ANY = 0, /* wildcard, valid only in queries */
+    /*
+     * while this alarm is active, puts, transactions that contain puts, and lease grants are
+     * rejected
+     */
+    MS_ALARM_NO_SPACE = 1,
+    /* while this alarm is active, all commands that modify keys are rejected */
+    MS_ALARM_CORRUPT = 2,
 };
 #define MS_ALARM_KIND_MAX MS_ALARM_CORRUPT
 

@@ -10,9 +10,8 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
 }
 
 /*
- * Returns the revision to pass to the underlying ms_kv_reader. While the store's current revision
- * is still the revision being scanned, returns 0 (latest), because looking up the latest version is
- * cheaper.
+ * Returns the revision to pass to the underlying ms_kv_reader. If the scanned revision is still the
+ * store's current revision, returns 0 (latest), because looking up the latest version is cheaper.
  */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {

@@ -12,7 +12,7 @@
 #include "common/kv/command.h"
 #include "common/kv/kv_reader.h"
 
-/* Fixed cost of visiting one key, expressed in bytes of value data. */
+/* Fixed cost that a scan adds to its byte count for each key that it visits. */
 #define MS_KEY_COST_BYTES 64
 
 struct ms_incremental_scan {
@@ -25,8 +25,8 @@ struct ms_incremental_scan {
     size_t cost_bytes;
     uint64_t revision; /* revision at which all steps of the scan read; 0 before the first step */
     /*
-     * length of the key in `last`, at which walk() ran out of budget and paused; 0 if walk() is not
-     * paused
+     * length of the key in `last`, which is the key at which walk() reached the step's byte limit
+     * and paused; 0 if walk() is not paused
      */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];

@@ -3,8 +3,8 @@
  * transaction on the memory engine, and storaged implements it with any storage engine.
  *
  * The callbacks have the same semantics as the corresponding functions in common/kv/memdb.h. Data
- * returned by get() is valid until the next call. Data passed to a visitor is valid only during
- * that call, and a visitor must not use the ms_kv_reader.
+ * returned by get() is valid until the next call. Data passed to a visitor callback is valid only
+ * until the callback returns, and the callback must not use the ms_kv_reader.
  */
 #ifndef METASTORE_COMMON_KV_KV_READER_H
 #define METASTORE_COMMON_KV_KV_READER_H

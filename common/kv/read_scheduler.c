@@ -4,8 +4,8 @@
 
 /*
  * Limits on the bytes scanned when a read is first attempted in a single step. The attempt is
- * wasted if the read turns out to need several steps, so the smaller limit applies once
- * BUSY_QUEUE_LENGTH such reads are queued.
+ * wasted if the read turns out to need several steps. To waste less work under load, the smaller
+ * limit applies while BUSY_QUEUE_LENGTH or more multi-step reads are queued.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)

@@ -22,7 +22,10 @@
  * The caller allocates the struct and must not move it while it is queued.
  */
 struct ms_long_read {
-    /* valid once the read is done; the caller may take over the buffer */
+    /*
+     * the encoded result, valid once the read is done; the caller is allowed to take ownership of
+     * the buffer
+     */
     struct ms_result_writer result;
     enum ms_result_code code; /* valid once the read is done; see ms_op_read() */
     /* The remaining fields are private to the scheduler. */

@@ -1,6 +1,6 @@
 /*
- * Determines whether a command may grow the store. For a transaction, this requires allocating
- * memory and decoding all of its operations, so callers should run the check only when disk space
+ * Determines whether a command could increase the size of the store. For a transaction, the check
+ * allocates memory and decodes all operations, so callers should run the check only when disk space
  * is low.
  */
 #include "common/kv/space_policy.h"

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 /*
- * Returns true if an encoded command may grow the store: a put, a lease grant, or a transaction
- * that contains a put. Also returns true if the command cannot be decoded.
+ * Returns true if an encoded command could increase the size of the store: a put, a lease grant, or
+ * a transaction that contains a put. Also returns true if the command cannot be decoded.
  */
 bool ms_command_grows_store(const uint8_t *data, size_t len_bytes);
 

@@ -20,7 +20,7 @@
 
 /*
  * A batch of proposals is full when it reaches either the count limit or the byte limit. The last
- * command may take the batch over the byte limit.
+ * command can push the batch over the byte limit.
  */
 #define PROPOSALS_BATCH_MAX   1024u
 #define PROPOSALS_BATCH_BYTES (1024u * 1024u)

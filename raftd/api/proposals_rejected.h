@@ -9,7 +9,7 @@
  *        4    4  zero
  *        8   16  per operation: client id (8 bytes), sequence number (8 bytes)
  *
- * If a retry may succeed, the reason is MS_REJECTED_RETRY_LATER and a PROPOSALS_LOST message
+ * If a retry could succeed, the reason is MS_REJECTED_RETRY_LATER and a PROPOSALS_LOST message
  * follows.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
@@ -30,14 +30,14 @@
 
 struct proposals_rejected {
     enum ms_reject_reason reason;
-    size_t count; /* From 1 to PROPOSALS_REJECTED_IDS_MAX. */
+    size_t count; /* Number of operation ids, from 1 to PROPOSALS_REJECTED_IDS_MAX. */
     struct ms_op_id ids[PROPOSALS_REJECTED_IDS_MAX];
 };
 
 /*
- * Fills *rejected with the operation ids of the entries starting at position *pos, until it is
- * full. Advances *pos past those entries. Entries without a client operation are skipped. Returns
- * false if no id was found.
+ * Copies the operation ids of the entries into *rejected, starting at array index *pos, until
+ * *rejected is full. Advances *pos past those entries. Entries without a client operation are
+ * skipped. Returns false if no id was found.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                              size_t *pos);

@@ -2,8 +2,9 @@
  * Queue of linearizable reads that are waiting for a read index (Raft thesis 6.4).
  *
  * All waiting reads share one ReadIndex request to the core. Requests are resent when the leader
- * changes, because their responses may be lost. The result of a later request also completes all
- * earlier requests, because the commit index never decreases.
+ * changes, because their responses might have been lost. The result of a later request also
+ * completes all earlier requests. This is safe because a later read index is never lower than an
+ * earlier read index.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H
@@ -26,7 +27,8 @@
 #define READ_QUEUE_UNKNOWN UINT64_MAX
 
 struct read_waiter {
-    struct api_client_ref from; /* Set only for a request from an apid. */
+    /* The apid that sent the request. Set only for a request from an apid. */
+    struct api_client_ref from;
     bool admin;
     bool local; /* True for the read that raftd itself requests; see read_queue_add_local(). */
     uint64_t request;
@@ -82,16 +84,16 @@ void read_queue_reset_local(struct read_queue *queue);
 int read_queue_submit(struct read_queue *queue, struct raft *raft, struct ms_instant now);
 
 /*
- * Marks all queued reads to be sent again. Call it when responses may be lost, such as after a
- * leader change.
+ * Marks all queued reads to be sent again. Call this function when responses might have been lost,
+ * such as after a leader change.
  */
 void read_queue_retry(struct read_queue *queue);
 /* Calls read_queue_retry if the latest ReadIndex request is older than limit_ms. */
 void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
- * Completes all reads that a ReadIndex result covers. If `reason` is nonzero, this node cannot
- * catch up to the read index, and the reads are rejected with that reason instead.
+ * Completes the reads that were waiting for this ReadIndex result. A nonzero `reason` means that
+ * this node cannot catch up to the read index. The reads are then rejected with that reason.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                          uint32_t reason, struct api_clients *clients);

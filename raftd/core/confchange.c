@@ -29,7 +29,8 @@ static int add_peer(struct tracker *tracker, node_id id, raft_index last_index, 
         .state = RAFT_PROGRESS_PROBE,
         .is_learner = is_learner,
         /*
-         * Treat a new member as active, so that check-quorum does not fail before it can respond.
+         * Treat a new member as active, so that the leader's quorum check does not fail before the
+         * member has had time to respond.
          */
         .recent_active = true,
         .session = ++tracker->last_session,
@@ -221,7 +222,10 @@ int confchange_leave_joint(struct tracker *tracker, const char **reason)
 
         assert(progress != NULL);
         progress->is_learner = true;
-        /* The list of learners cannot overflow, because every learner is already a member. */
+        /*
+         * The list of learners cannot overflow. It has space for every member, and this id already
+         * belongs to a member.
+         */
         (void)core_ids_add(&conf->learners, id);
     }
     conf->learners_next.count = 0;
@@ -298,8 +302,8 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 
 /*
  * Enters a joint configuration while restoring a stored configuration. The incoming voter set
- * starts as a copy of the outgoing voters, so those are removed first. The incoming voters, the
- * learners and the future learners (learners_next) are then added.
+ * starts as a copy of the outgoing voters, so those voters are first removed from the incoming set.
+ * The incoming voters, the learners and the future learners (learners_next) are then added.
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

@@ -3,8 +3,8 @@
  * and 4.3).
  *
  * These functions modify a copy of the progress tracker. After any status other than MS_OK the copy
- * is undefined and the caller must discard it. Existing peers keep their inflight windows. New
- * peers have no window allocated yet.
+ * is undefined and the caller must discard it. Existing peers keep their inflight windows (records
+ * of unacknowledged MsgApps). The windows of new peers are not allocated here.
  */
 #ifndef METASTORE_RAFTD_CORE_CONFCHANGE_H
 #define METASTORE_RAFTD_CORE_CONFCHANGE_H
@@ -12,9 +12,9 @@
 #include "raftd/core/tracker.h"
 
 /*
- * Every function below returns MS_EINVAL and sets *reason if the change is invalid for the current
- * configuration or would exceed RAFT_MEMBERS_MAX. last_index is the index at which the leader
- * starts probing new members.
+ * Every confchange function returns MS_EINVAL and sets *reason if the change is invalid for the
+ * current configuration or would exceed RAFT_MEMBERS_MAX. last_index is the log index at which the
+ * leader starts probing new members.
  */
 
 /* Applies changes that add or remove at most one voter, without using a joint configuration. */

@@ -163,7 +163,10 @@ int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_
     uint8_t *bytes = NULL;
     int rc = raft_conf_change_encode(change, NULL, 0, &entry.len_bytes);
 
-    /* With no output buffer, MS_ERANGE means that the change is valid and len_bytes is its size. */
+    /*
+     * No output buffer was given, so MS_ERANGE is the expected result. It means that the
+     * configuration change is valid and that len_bytes is its size.
+     */
     if (rc == MS_ERANGE) {
         rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);
     }

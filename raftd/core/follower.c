@@ -29,7 +29,8 @@ static void reject_append(struct raft *raft, const struct raft_message *message)
              raft->id, raftlog_term_or_zero(&raft->log, message->index), message->index,
              message->log_term, message->index, message->from);
     /*
-     * Local entries with a term above the leader's log_term cannot match, so the hint skips them.
+     * Compute the rejection hint. Local entries with a term above the message's log_term cannot
+     * match the leader's log, so the hint skips those entries.
      */
     hint = raftlog_find_by_term(&raft->log, message->index < last ? message->index : last,
                                 message->log_term);
@@ -73,8 +74,8 @@ static int handle_heartbeat(struct raft *raft, const struct raft_message *messag
 {
     if (message->commit > raftlog_last_index(&raft->log)) {
         /*
-         * The leader's commit index is beyond the local log, so this node has lost entries that it
-         * acknowledged.
+         * The commit index that the leader sent is beyond the end of the local log. This node must
+         * have lost entries that it acknowledged.
          */
         return MS_ECORRUPT;
     }
@@ -265,7 +266,8 @@ int core_candidate_step(struct raft *raft, const struct raft_message *message)
     if (is_from_leader(message->type)) {
         /* Another candidate won the election (Raft 5.2). */
         if (message->term != raft->term && !raft->options.etcd_rules_only) {
-            return MS_EINVAL; /* The message has term 0, which no leader uses. */
+            /* The message has term 0, which is invalid for a message from a leader. */
+            return MS_EINVAL;
         }
         core_role_become_follower(raft, message->term, message->from);
         return step_from_leader(raft, message);

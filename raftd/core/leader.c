@@ -193,8 +193,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore an acknowledgment that does not advance the match index. The exception is a peer in
-     * the probe state that confirms its current match index.
+     * Ignore an acknowledgment that does not advance the match index, unless the peer is in the
+     * probe state and confirms its current match index.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -228,7 +228,10 @@ static int append_response(struct raft *raft, struct progress *progress,
         return MS_OK;
     }
     if (!message->reject && message->index > raftlog_last_index(&raft->log)) {
-        /* The peer acknowledges entries in this term that the leader never had. */
+        /*
+         * The peer acknowledged an index beyond the end of the leader's log, which cannot happen
+         * within one term.
+         */
         return MS_ECORRUPT;
     }
     progress->recent_active = true;
@@ -372,7 +375,11 @@ static int step_member_message(struct raft *raft, const struct raft_message *mes
     } else if (message->type == RAFT_MSG_TRANSFER_LEADER) {
         transfer_leader(raft, progress);
     }
-    return MS_OK; /* Ignore late votes. Messages from another leader cannot occur in this term. */
+    /*
+     * Ignore late vote responses. No other leader can exist in this term, so messages from a leader
+     * need no handling.
+     */
+    return MS_OK;
 }
 
 int core_leader_step(struct raft *raft, const struct raft_message *message)

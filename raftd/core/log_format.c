@@ -29,7 +29,7 @@ void core_format_str(struct text *text, const char *str)
 
 static void put_number(struct text *text, uint64_t number, unsigned base)
 {
-    char digits[20]; /* Enough for UINT64_MAX in decimal. */
+    char digits[20]; /* Large enough for UINT64_MAX in decimal. */
     size_t count = 0;
 
     do {

@@ -38,7 +38,9 @@ struct logger {
     enum raft_log_level level;
 };
 
-/* Returns true if lines of this level are logged. Use it to skip expensive formatting. */
+/*
+ * Returns true if lines of this level are logged. Use this function to skip expensive formatting.
+ */
 bool core_logger_enabled(const struct logger *logger, enum raft_log_level level);
 
 /* Formats a line and passes it to the log callback, if the level is enabled. */

@@ -58,7 +58,10 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /* Under the quorum of the new configuration, additional entries are now committed. */
+        /*
+         * The new configuration has a different quorum, and that quorum has advanced the commit
+         * index.
+         */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {
@@ -120,8 +123,8 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
         return rc;
     }
     /*
-     * core_reserve() sized the message queue for the current members, but the new configuration may
-     * have more members.
+     * core_reserve() sized the message queue for the current members, but the new configuration
+     * might have more members.
      */
     rc = core_list_reserve(&raft->options.alloc, &raft->messages,
                            3 * next.count + raft->reads.count);

@@ -19,7 +19,8 @@ struct raft_block {
     size_t refs;
     size_t capacity;
     size_t used;
-    size_t released; /* Number of leading entries whose data was released early. */
+    /* Number of entries at the start of the block whose data has already been released. */
+    size_t released;
     struct raft_entry entries[];
 };
 
@@ -36,8 +37,8 @@ void core_block_release(struct raft_block *block);
  */
 void core_block_append(struct raft_block *block, const struct raft_entry *entries, size_t count);
 /*
- * Releases the data of the entries before position `end`. Does nothing while any slice references
- * the block.
+ * Releases the data of the block's entries before array index `end`. Does nothing while any slice
+ * references the block.
  */
 void core_block_release_prefix(struct raft_block *block, size_t end);
 /*

@@ -13,7 +13,7 @@
 
 /* A MsgApp that has been sent but not acknowledged. */
 struct inflight {
-    raft_index index; /* Index of the message's last entry. */
+    raft_index index; /* Log index of the last entry in the MsgApp. */
     uint64_t bytes;   /* Payload size of the message. */
 };
 
@@ -28,8 +28,8 @@ struct inflights {
     uint64_t bytes;
     size_t max_count;
     /*
-     * Limit on the total payload bytes in flight, or 0 for no limit. The message that crosses the
-     * limit is still sent.
+     * Limit on the total payload bytes in flight, or 0 for no limit. One message is allowed to push
+     * the total over the limit.
      */
     uint64_t max_bytes;
 };
@@ -54,9 +54,10 @@ void inflights_free_to(struct inflights *inflights, raft_index index);
  */
 struct progress {
     node_id id;
-    raft_index match;       /* Highest index at which the member's log is known to match. */
-    raft_index next;        /* Next index to send. Earlier entries are matched or in flight. */
-    raft_index sent_commit; /* Highest commit index sent to the member; it may not have arrived. */
+    raft_index match; /* Highest index at which the member's log is known to match. */
+    raft_index next;  /* Next index to send. Earlier entries are matched or in flight. */
+    /* Highest commit index sent to the member. The member might not have received it. */
+    raft_index sent_commit;
     raft_index pending_snapshot; /* In the snapshot state, the index of the snapshot being sent. */
     enum raft_progress_state state;
     bool recent_active; /* True if the member has responded since the last quorum check. */
@@ -70,9 +71,10 @@ struct progress {
      */
     uint64_t read_acked;
     /*
-     * Session number, which distinguishes members that used the same id within one term. A member
-     * that was removed and added again may have lost its log, so its earlier responses must be
-     * ignored. The value is 0 for a member that has been in the configuration since the term began.
+     * Session number, which distinguishes the responses of a re-added member from the responses
+     * that it sent before its removal. The earlier responses must be ignored, because the member
+     * might have lost its log since then. The value is 0 for a member that has been in the
+     * configuration since the term began.
      */
     uint64_t session;
     struct inflights inflights;
@@ -100,7 +102,10 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  * progress->next, with a total payload size of `bytes`. Must not be called in the snapshot state.
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
-/* Returns true if sending `commit` could advance the member's commit index beyond sent_commit. */
+/*
+ * Returns true if sending the commit index `commit` could advance the member's commit index beyond
+ * the value that was last sent (sent_commit).
+ */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */
 bool progress_update(struct progress *progress, raft_index index);
@@ -110,7 +115,7 @@ bool progress_update(struct progress *progress, raft_index index);
  */
 bool progress_decrease(struct progress *progress, raft_index rejected, raft_index hint);
 
-/* Returns true if no MsgApp may be sent to the member right now. */
+/* Returns true if replication to the member is paused, so that no MsgApp can be sent right now. */
 bool progress_paused(const struct progress *progress);
 
 /* Appends a description such as "StateProbe match=0 next=1 paused inactive" to `text`. */

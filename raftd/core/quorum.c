@@ -40,7 +40,10 @@ raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct 
     return in < out ? in : out;
 }
 
-/* Returns the election result for one set of voters. An empty set counts as won. */
+/*
+ * Returns the election result for one set of voters. If the set is empty, the election counts as
+ * won.
+ */
 static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vote, const void *ctx)
 {
     size_t needed = voters->count / 2 + 1;

@@ -32,7 +32,7 @@ raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct 
 
 /*
  * Returns the result of an election that needs a majority in both halves of a joint configuration.
- * An empty half counts as won.
+ * An empty half is treated as having voted yes.
  */
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,
                                       const struct raft_ids *outgoing, quorum_vote_fn vote,

@@ -39,10 +39,12 @@
 #include "common/err.h"
 #include "common/types.h"
 
-#define RAFT_NONE          ((node_id)0)
-#define RAFT_APPEND_THREAD ((node_id)UINT64_MAX)       /* Pseudo node id of the log writer. */
-#define RAFT_APPLY_THREAD  ((node_id)(UINT64_MAX - 1)) /* Pseudo node id of the state machine. */
-#define RAFT_NO_LIMIT      UINT64_MAX
+#define RAFT_NONE ((node_id)0)
+/* Pseudo node id that addresses storage messages to the component that writes the Raft log. */
+#define RAFT_APPEND_THREAD ((node_id)UINT64_MAX)
+/* Pseudo node id that addresses storage messages to the state machine. */
+#define RAFT_APPLY_THREAD ((node_id)(UINT64_MAX - 1))
+#define RAFT_NO_LIMIT     UINT64_MAX
 
 /*
  * Maximum number of members, including learners and the voters in both halves of a joint
@@ -53,8 +55,9 @@
 #define RAFT_OUTBOX_MAX   (1u << 16) /* Maximum number of messages waiting for raft_ready(). */
 #define RAFT_READS_MAX    (1u << 14) /* Maximum number of reads waiting for a quorum. */
 #define RAFT_UNSTABLE_MAX (1u << 22) /* Maximum number of entries that are not yet durable. */
-#define RAFT_APPEND_BURST 16   /* Maximum number of MsgApps that one event sends to one peer. */
-#define RAFT_LOG_LINE_MAX 6144 /* Maximum size of a log line, including the terminating NUL. */
+#define RAFT_APPEND_BURST 16 /* Maximum number of MsgApps that one event sends to one peer. */
+/* Maximum size of a diagnostic log line, including the terminating NUL. */
+#define RAFT_LOG_LINE_MAX 6144
 
 /*
  * The allocator for all memory used by the core. alloc returns NULL on failure. The core copies
@@ -68,9 +71,9 @@ struct raft_alloc {
 
 /*
  * Reference count for an immutable byte buffer. Entries point into such buffers, so all entries of
- * one received frame or one proposal batch share a single buffer without copying. The caller may
- * embed this struct in a struct of its own. The destroy callback is called when the last reference
- * is released.
+ * one received frame or one proposal batch share a single buffer without copying. The caller can
+ * embed this struct in a larger struct. The destroy callback is called when the last reference is
+ * released.
  */
 struct raft_buffer {
     size_t refs;
@@ -118,8 +121,8 @@ struct raft_entry {
 struct raft_block; /* A reference-counted array of entries. */
 
 /*
- * A run of consecutive entries. If block is set, the slice holds one reference to it. Otherwise the
- * entries are borrowed from the caller for the duration of a call.
+ * A run of consecutive log entries. If `block` is not NULL, the slice holds one reference to that
+ * block. Otherwise the entries are borrowed from the caller for the duration of a call.
  */
 struct raft_slice {
     struct raft_block *block;
@@ -171,8 +174,8 @@ struct raft_conf_state {
 };
 
 /*
- * Reference-counted snapshot metadata. The caller manages the state machine's contents. `data` may
- * identify or hold those contents. The core passes `data` through without reading it.
+ * Reference-counted snapshot metadata. The caller manages the state machine's contents, and can use
+ * `data` to identify or hold those contents. The core passes `data` through without reading it.
  */
 struct raft_snapshot {
     size_t refs;
@@ -265,7 +268,9 @@ struct raft_read_id {
 struct raft_message {
     enum raft_message_type type;
     bool reject;
-    /* The election is part of a leadership transfer, so voters ignore the leader lease. */
+    /*
+     * True if the election is part of a leadership transfer. Voters then ignore the leader lease.
+     */
     bool by_transfer;
     node_id to;
     node_id from;
@@ -286,13 +291,14 @@ struct raft_message {
     };
     union {
         /*
-         * In heartbeats, the number of the round that confirms leadership for pending ReadIndex
-         * requests, or 0 for none.
+         * In a heartbeat, the number of its heartbeat round, or 0 for none. The leader uses
+         * numbered rounds to confirm its leadership for pending ReadIndex requests.
          */
         uint64_t read_round;
         /*
-         * In MsgApp and MsgSnap, the recipient's session number (see struct progress). The response
-         * echoes this number.
+         * In MsgApp and MsgSnap, the recipient's session number, which identifies the recipient if
+         * its id was removed and added again (see struct progress). The response echoes this
+         * number.
          */
         uint64_t session;
     };
@@ -308,8 +314,8 @@ void raft_message_release(const struct raft_alloc *alloc, struct raft_message *m
 
 enum raft_transition {
     /*
-     * Changes the configuration directly, without joint consensus, if possible. Otherwise behaves
-     * like RAFT_TRANSITION_IMPLICIT.
+     * Changes the configuration directly if the change does not need joint consensus. Otherwise
+     * behaves like RAFT_TRANSITION_IMPLICIT.
      */
     RAFT_TRANSITION_AUTO = 0,
     RAFT_TRANSITION_IMPLICIT = 1, /* Enters a joint configuration and leaves it automatically. */
@@ -326,7 +332,7 @@ enum raft_change_type {
 
 struct raft_change {
     enum raft_change_type type;
-    node_id id; /* A change with id 0 is ignored. */
+    node_id id; /* Id of the affected member. A change with id 0 is ignored. */
 };
 
 struct raft_conf_change {
@@ -363,7 +369,7 @@ int raft_conf_change_decode(const struct raft_entry *entry, struct raft_conf_cha
 /*
  * Callbacks through which the core reads the stable log, meaning the entries that the caller has
  * reported as durable. The callbacks run only during calls into the core and must not call back
- * into it.
+ * into the core.
  */
 struct raft_storage {
     /* Returns the persisted hard state and configuration. Called once, by raft_create(). */
@@ -419,7 +425,10 @@ struct raft_options {
 
     /* Limit on the entry bytes in one MsgApp. 0 means one entry per message. */
     uint64_t max_message_bytes;
-    /* Limit on the entry bytes being applied at a time. 0 means max_message_bytes. */
+    /*
+     * Limit on the total size of the entries that are being applied at one time. If 0,
+     * max_message_bytes is used.
+     */
     uint64_t max_committed_bytes;
     /* Limit on the leader's uncommitted payload. 0 means no limit. */
     uint64_t max_uncommitted_bytes;
@@ -444,9 +453,9 @@ struct raft_options {
     bool disable_conf_change_validation;
     bool disable_proposal_forwarding;
     /*
-     * If true, a follower may vote for its current leader while the leader lease is still valid.
-     * This lets a restarted leader be reelected immediately. The leader must give up its leader
-     * lease before it campaigns.
+     * If true, a follower is allowed to vote for its current leader even while the leader lease is
+     * valid. A restarted leader can then be reelected immediately. The leader must give up its
+     * leader lease before it campaigns.
      */
     bool leader_may_recampaign;
     /*
@@ -475,8 +484,8 @@ struct raft_options {
     void *random_ctx;
 
     /*
-     * Writes one log line, which has no newline and is valid only during the call. NULL disables
-     * logging.
+     * Writes one diagnostic log line. The line has no newline and is valid only during the call. A
+     * NULL callback disables logging.
      */
     void (*log)(void *ctx, enum raft_log_level level, const char *line);
     void *log_ctx;
@@ -496,8 +505,8 @@ struct raft;
  */
 int raft_create(const struct raft_options *options, struct raft **out);
 /*
- * Frees the node. Accepts NULL. Any struct raft_ready, and any message taken from one, stays valid
- * for the lifetime of the allocator.
+ * Frees the node. Accepts NULL. Any struct raft_ready that the node returned stays valid for the
+ * lifetime of the allocator, and so do the messages taken from that struct.
  */
 void raft_destroy(struct raft *raft);
 
@@ -509,10 +518,11 @@ int raft_tick(struct raft *raft);
  */
 int raft_campaign(struct raft *raft);
 /*
- * Allows or forbids campaigning, which is initially allowed. A node that replaces a lost member and
- * reuses that member's id must not campaign while the configuration still refers to the lost
- * member. The reason is that the new node replays old configurations from the log, and the lost
- * member may have been the only voter in one of those configurations.
+ * Allows or forbids campaigning, which is initially allowed.
+ *
+ * A new node that reuses the id of a lost member must not campaign while the configuration still
+ * refers to the lost member. The new node replays old configurations from the log. If the lost
+ * member was the only voter in such a configuration, the new node could elect itself.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -542,7 +552,8 @@ int raft_propose(struct raft *raft, const struct raft_entry *entries, size_t cou
 int raft_propose_conf_change(struct raft *raft, const struct raft_conf_change *change);
 /*
  * Applies a committed configuration change. Call this function for each configuration change entry,
- * in log order, when the entry is applied. If conf is not NULL, it receives the new configuration.
+ * in log order, when the entry is applied. The new configuration is stored in *conf, unless `conf`
+ * is NULL.
  *
  * Returns MS_EINVAL if the change is invalid for the current configuration or exceeds
  * RAFT_MEMBERS_MAX. Every node then skips the change in the same way. After MS_ENOMEM or MS_EFULL
@@ -559,21 +570,24 @@ const char *raft_conf_change_reason(const struct raft *raft);
  * if no leader is known, or MS_EFULL if RAFT_READS_MAX reads are already waiting for a quorum.
  *
  * Requests are lost when the leader changes, so retry when the soft state changes or after a
- * timeout. A read confirmed by a quorum proves that the leader was still the leader when the read
- * was requested.
+ * timeout. A quorum's confirmation of a read proves that the leader was still in office when the
+ * read was requested.
  */
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
 /* Asks the leader to transfer leadership to `target`. A follower forwards the request. */
 int raft_transfer_leader(struct raft *raft, node_id target);
 /*
- * Resends MsgTimeoutNow to the transferee, if the transferee's log is up to date. The first message
- * may have been lost, or may have arrived while the transferee could not campaign. Does nothing
- * unless a leadership transfer is in progress, and does not extend the transfer's deadline. Can
- * return MS_ENOMEM.
+ * Resends MsgTimeoutNow to the transferee, if the transferee's log is up to date. The first
+ * MsgTimeoutNow might have been lost, or might have arrived while the transferee could not
+ * campaign. Does nothing unless a leadership transfer is in progress, and does not extend the
+ * transfer's deadline. Can return MS_ENOMEM.
  */
 int raft_repeat_transfer(struct raft *raft);
-/* Makes a follower forget its leader, so that it can vote before the leader lease expires. */
+/*
+ * Makes a follower forget its leader, so that the follower can vote before the leader lease
+ * expires.
+ */
 int raft_forget_leader(struct raft *raft);
 /*
  * Makes a leader become a follower in the same term, with no known leader. Does nothing if this
@@ -619,7 +633,10 @@ struct raft_ready {
     bool must_sync;
     struct raft_soft_state soft_state;
     struct raft_hard_state hard_state;
-    /* Entries to append, replacing any existing entries from their first index onward. */
+    /*
+     * Entries to append to the log. They replace all existing entries at or after the index of the
+     * first new entry.
+     */
     struct raft_slice entries;
     /* Snapshot to install before the entries are appended, or NULL. */
     struct raft_snapshot *snapshot;
@@ -667,7 +684,10 @@ struct raft_basic_status {
     raft_index commit;
     raft_index applied; /* Applied index as of the last MsgStorageApplyResp. */
     raft_index last_index;
-    /* Leader only: no configuration change is accepted until this index is applied. */
+    /*
+     * Leader only: no configuration change is accepted until the log entry at this index has been
+     * applied.
+     */
     raft_index pending_conf_index;
     bool is_voter;
     bool is_learner;
@@ -704,7 +724,8 @@ struct raft_status {
     struct raft_basic_status basic;
     struct raft_conf_state conf;
     size_t progress_count;
-    struct raft_progress_status progress[RAFT_MEMBERS_MAX]; /* Sorted by id. */
+    /* Replication progress of each member, sorted by member id. */
+    struct raft_progress_status progress[RAFT_MEMBERS_MAX];
 };
 
 /* Fills *out with the node's state, its configuration and, on a leader, each member's progress. */

@@ -271,7 +271,8 @@ int raftlog_next_committed(struct raftlog *log, bool allow_unstable, struct raft
         return rc;
     }
     /*
-     * Unapplied entries are never compacted, so an error means that storage is still loading them.
+     * Unapplied entries are never compacted, so an error can only mean that storage is still
+     * loading the entries.
      */
     log->applying_fetch = rc != MS_OK;
     return MS_OK;
@@ -287,8 +288,8 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
     /*
-     * Pause applying when the byte limit is reached. Also pause if that limit shortened the slice,
-     * because the next entry would exceed the limit.
+     * Pause applying entries when the byte limit is reached. Pause as well if the slice had to be
+     * shortened, because the next entry would then exceed the limit.
      */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);

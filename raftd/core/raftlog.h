@@ -28,11 +28,15 @@ struct raftlog {
     /* Limit on the bytes passed to the state machine and not yet applied. */
     uint64_t max_applying_bytes;
     uint64_t applying_bytes;
-    bool applying_paused; /* True while waiting for the state machine to apply more entries. */
-    bool applying_fetch;  /* True while waiting for storage to load the next committed entries. */
+    /*
+     * True while no further entries are passed to the state machine, because the entries already
+     * passed have reached max_applying_bytes.
+     */
+    bool applying_paused;
+    bool applying_fetch; /* True while waiting for storage to load the next committed entries. */
 };
 
-/* Initializes the log from options->storage. The logger must outlive the log. */
+/* Initializes the Raft log from options->storage. `logger` must outlive the Raft log. */
 void raftlog_init(struct raftlog *log, const struct raft_options *options,
                   const struct logger *logger);
 
@@ -74,8 +78,8 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
 
 /*
  * Compares the given entries with the log, and returns the index of the first entry that is missing
- * or has a different term. Returns 0 if the log contains all of the entries. A term conflict is
- * logged.
+ * or has a different term. Returns 0 if the log contains all of the entries. A term conflict
+ * produces a diagnostic message.
  */
 raft_index raftlog_find_conflict(const struct raftlog *log, const struct raft_entry *entries,
                                  size_t count);

@@ -33,8 +33,8 @@ static struct raft_hard_state hard_now(const struct raft *raft)
 }
 
 /*
- * Returns true if unstable entries may be applied. This is safe with synchronous storage, where the
- * caller writes entries before applying them.
+ * Returns true if entries can be applied before storage reports them as durable. This is safe with
+ * synchronous storage, because the caller then writes entries before applying them.
  */
 static bool may_apply_unstable(const struct raft *raft)
 {
@@ -97,8 +97,9 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * Report the last entry of the log even if that entry belongs to an earlier write. This is safe
-     * because writes complete in order. step_lower_term() ignores a response from an older term.
+     * Report the last entry of the log, even if an earlier write covers that entry. Writes complete
+     * in order, so the entry is durable when this write completes. step_lower_term() ignores a
+     * response from an older term.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);
@@ -171,8 +172,9 @@ static void push_storage_apply(struct raft *raft, const struct raft_ready *ready
 }
 
 /*
- * For synchronous storage, distributes the responses that must wait until the log write is durable.
- * Responses to peers go to raft->messages, and responses to this node go to raft->on_advance.
+ * Distributes the responses that must wait until the log write is durable. Responses to peers go to
+ * raft->messages, and responses to this node go to raft->on_advance. Used only with synchronous
+ * storage.
  */
 static void route_after_append(struct raft *raft, const struct raft_ready *ready)
 {

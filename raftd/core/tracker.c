@@ -4,7 +4,9 @@
 
 /* ---- sets of ids ---- */
 
-/* Returns the position of `id` in a sorted list, or the position at which it would be inserted. */
+/*
+ * Returns the array index of `id` in a sorted list, or the index at which `id` would be inserted.
+ */
 static size_t ids_position(const struct raft_ids *ids, node_id id)
 {
     size_t at = 0;

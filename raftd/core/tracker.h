@@ -18,8 +18,8 @@ struct tracker {
     size_t count;
     struct progress peers[RAFT_MEMBERS_MAX];
     /*
-     * Session number given to the most recently added member. The number distinguishes members that
-     * reuse an id (see struct progress).
+     * Session number given to the most recently added member. Session numbers distinguish a
+     * re-added member from the earlier member with the same id (see struct progress).
      */
     uint64_t last_session;
     size_t max_inflight_messages;

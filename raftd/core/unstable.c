@@ -30,8 +30,8 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 /* ---- growing ---- */
 
 /*
- * If the unstable log's entry array (its block) is empty and no slice references it, restarts
- * filling the array from the beginning.
+ * Resets the unstable log's entry array (its block), so that new entries are stored from the
+ * beginning. Does nothing unless the array is empty and no slice references it.
  */
 static void reuse_empty_block(struct unstable *unstable)
 {
@@ -89,7 +89,7 @@ struct raft_entry *unstable_stage(struct unstable *unstable, const struct raft_e
 
     assert(block != NULL && count <= block->capacity - block->used);
     staged = &block->entries[block->used];
-    /* Use memmove, because `entries` may already point into the destination. */
+    /* Use memmove(), because `entries` might already point into the destination. */
     memmove(staged, entries, count * sizeof(*entries));
     return staged;
 }
@@ -103,8 +103,8 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
         return;
     }
     /*
-     * Existing slices may reference the truncated entries, so copy the remaining entries to the
-     * spare block instead of overwriting the current block.
+     * Existing slices might reference the truncated entries, so the current block must not be
+     * overwritten. Copy the remaining entries to the spare block instead.
      */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);

@@ -2,8 +2,8 @@
  * The unstable part of the log: entries and a snapshot that storage has not yet reported as
  * durable.
  *
- * Entries stay here while they are being written, so the whole log is always readable. A write may
- * still be in progress for entries that have since been replaced.
+ * Entries stay here while they are being written, so the whole log is always readable. An entry can
+ * be replaced here while its write is still in progress.
  */
 #ifndef METASTORE_RAFTD_CORE_UNSTABLE_H
 #define METASTORE_RAFTD_CORE_UNSTABLE_H
@@ -21,7 +21,7 @@
 struct unstable {
     struct raft_alloc alloc;
     const struct logger *logger;
-    struct raft_block *block; /* NULL until first needed. */
+    struct raft_block *block; /* Array that holds the unstable entries. NULL until first needed. */
     /* Entry array reserved for the next append that replaces existing entries. */
     struct raft_block *spare;
     size_t start;
@@ -41,8 +41,8 @@ void unstable_init(struct unstable *unstable, const struct raft_alloc *alloc,
 void unstable_fini(struct unstable *unstable);
 
 /*
- * Reserves capacity so that one unstable_append() of `count` entries cannot fail. Set `replacing`
- * if the new entries may overwrite existing ones. On MS_ENOMEM the log is unchanged.
+ * Reserves capacity so that one unstable_append() of `count` entries cannot fail. Pass replacing =
+ * true if the new entries might overwrite existing entries. On MS_ENOMEM the log is unchanged.
  */
 int unstable_reserve(struct unstable *unstable, size_t count, bool replacing);
 /*

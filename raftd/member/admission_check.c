@@ -10,8 +10,8 @@
 
 /*
  * Grace period for the existing connections of a removed member. The member learns of its removal
- * through log replication, so its connections must survive the revalidation that immediately
- * follows the change. New connections from a removed member get no grace period.
+ * through log replication, so its connections must stay open when all connections are checked again
+ * right after the change. New connections from a removed member get no grace period.
  */
 #define REMOVAL_GRACE_MS 50u
 
@@ -34,8 +34,9 @@ static enum peers_rejection reject_cluster(struct admission *admission,
 }
 
 /*
- * Validates a hello while this node is joining. The node adopts the cluster id of the first peer in
- * --cluster that admits it, and from then on admits any node of that cluster.
+ * Validates a peer's hello message while this node is joining. The node adopts the cluster id of
+ * the first peer in --cluster that admits the node. From then on, the node admits any node of that
+ * cluster.
  */
 static enum peers_rejection check_while_joining(struct admission *admission,
                                                 const struct peers_hello *peer_hello, char *text,
@@ -113,8 +114,8 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 
 /*
  * Validates a peer that is not in this node's membership. A node sends a nonzero cluster id only
- * after it has applied the change that added it to the cluster. If the two nodes disagree, the node
- * with the newer membership is therefore correct.
+ * after applying the change that added it to the cluster, so such a peer was a member at some
+ * point. The node with the newer membership knows whether the peer is still a member.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

@@ -17,14 +17,14 @@
 #include "raftd/member/rules.h"
 
 /*
- * The retry interval is the election timeout divided by this number. The interval applies to
- * requests that were rejected temporarily, and to the check for member attributes that are missing
- * from the membership.
+ * The retry interval is the election timeout divided by this number. Temporarily rejected requests
+ * are retried at this interval. The leader checks at the same interval for data directory ids and
+ * client URLs that the membership lacks.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
 /*
- * A pending local request. If sent_term is nonzero, the leader of that term may have proposed the
+ * A pending local request. If sent_term is nonzero, the leader of that term might have proposed the
  * request and the result is not yet known. If done_index is nonzero, the request completes when
  * that index is applied.
  */
@@ -53,7 +53,7 @@ struct member_service {
     struct member_leader leader;
     raft_index applied;
     raft_term applied_term;
-    raft_index changed; /* Index of the last membership change. */
+    raft_index changed; /* Log index of the last membership change. */
     bool leaderless;
     struct ms_instant leaderless_since;
     struct ms_instant register_at;
@@ -119,7 +119,7 @@ static void finish_request(struct member_service *service, struct request *reque
     const struct request done = *request;
     char copy[MS_MEMBER_TEXT_BYTES];
 
-    /* Copy `text`, because it may point into the request, which is about to be cleared. */
+    /* Copy `text`, because it might point into the request, which is about to be cleared. */
     (void)snprintf(copy, sizeof(copy), "%s", text);
     *request = (struct request){0};
     service->count--;
@@ -331,14 +331,17 @@ static void advance(struct member_service *service, struct request *request, str
         return;
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
-        /* An entry from a later term has been applied, so the old leader's proposal is lost. */
+        /*
+         * An entry from a later term has been applied, so the old leader's proposal can no longer
+         * be committed. The request can safely be sent again.
+         */
         request->sent_term = 0;
         request->retry_at = now;
     }
     if (request->sent_term != 0) {
         if (basic->lead == request->sent_to && basic->term == request->sent_term &&
             ms_clock_elapsed_ms(request->sent_at, now) >= timeout_ms) {
-            /* The request or its response may have been lost. */
+            /* Send the request again, because the request or its response might have been lost. */
             send_to_leader(service, request, now);
         }
         return;

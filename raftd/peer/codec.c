@@ -127,7 +127,8 @@ bool peer_codec_is_sendable(enum raft_message_type type)
 }
 
 /*
- * Returns true for message types whose `from` field may name a node other than the connected peer.
+ * Returns true for message types whose `from` field is allowed to name a node other than the
+ * connected peer.
  */
 static bool from_may_differ(enum raft_message_type type)
 {

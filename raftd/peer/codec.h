@@ -37,17 +37,17 @@ bool peer_codec_is_sendable(enum raft_message_type type);
 size_t peer_codec_message_bytes(const struct raft_message *message);
 
 /*
- * Appends the encoded message to the queue. Large entry data is referenced, and everything else is
- * copied. Asserts that the type is sendable and that vote, snapshot and responses are empty. The
- * `to` field is not encoded. After MS_ENOMEM the queue may hold a partial message, which the caller
- * must roll back.
+ * Appends the encoded message to the queue. The queue holds large entry data by reference, and
+ * copies everything else. Asserts that the type is sendable and that vote, snapshot and responses
+ * are empty. The `to` field is not encoded. After MS_ENOMEM the queue may hold a partial message,
+ * which the caller must roll back.
  */
 int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *message);
 
 /*
- * Decodes a message that node `from` sent to node `to`. If owner is not NULL, it keeps `bytes`
- * alive, and the entries hold references to owner. Otherwise the entry data is copied. On MS_OK the
- * caller must release *out. On error *out is unchanged.
+ * Decodes a message that node `from` sent to node `to`. If `owner` is not NULL, it is the buffer
+ * that holds `bytes`, and the entries hold references to that buffer. Otherwise the entry data is
+ * copied. On MS_OK the caller must release *out. On error *out is unchanged.
  *
  *   MS_EPROTO   The message is malformed, has a local-only type, or names the wrong sender.
  *   MS_ENOMEM   Allocation failed.

@@ -24,8 +24,8 @@ static bool is_held(const struct commit_slot *slot)
 }
 
 /*
- * Returns the peer's slot. If it has none and `create` is true, assigns a free slot. Returns NULL
- * if no slot is found.
+ * Returns the peer's slot. If the peer has no slot and `create` is true, assigns a free slot to the
+ * peer. Returns NULL if no slot is found.
  */
 static struct commit_slot *find(struct commit_coalescer *coalescer, node_id peer, bool create)
 {

@@ -27,8 +27,8 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Commit index updates to this follower are not delayed until a commit index of at least this
-     * value has been sent. 0 if there is no such index.
+     * Commit index updates to this follower are sent without delay until the follower has been sent
+     * a commit index of at least this value. 0 if no update is urgent.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
@@ -40,7 +40,7 @@ struct commit_coalescer {
     const struct raft_alloc *alloc; /* The allocator of the held messages. Borrowed. */
     uint64_t delay_ms;              /* Maximum delay. 0 disables coalescing. */
     size_t held;
-    size_t used; /* Number of leading slots that have ever been used. */
+    size_t used; /* Number of slots at the start of the array that have ever been used. */
     struct commit_slot slots[MS_STATUS_MEMBERS_MAX];
 };
 
@@ -62,8 +62,8 @@ void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer,
 /*
  * Decides whether to delay an outgoing message. Call it for every message to a peer.
  *
- * Returns true if the coalescer took the message. commit_coalescer_next() returns it later, unless
- * a newer message supersedes it.
+ * Returns true if the coalescer took the message. commit_coalescer_next() returns the message
+ * later, unless a newer message supersedes it.
  *
  * Returns false if the caller must send the message now. If before->to is not RAFT_NONE, *before is
  * a previously held update, which the caller owns and must send first.

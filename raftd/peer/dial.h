@@ -1,7 +1,8 @@
 /*
  * Opens a TCP connection to a member's peer URL.
  *
- * Host names are resolved for every connection attempt, so a member's IP address may change.
+ * Host names are resolved for every connection attempt, so a member stays reachable when its IP
+ * address changes.
  */
 #ifndef METASTORE_RAFTD_PEER_DIAL_H
 #define METASTORE_RAFTD_PEER_DIAL_H

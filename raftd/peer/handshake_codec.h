@@ -107,7 +107,8 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
 
 struct peer_handshake_result {
     enum peers_rejection reason;
-    char text[PEER_HANDSHAKE_TEXT_MAX + 1]; /* The text is printable and NUL-terminated. */
+    /* A printable, NUL-terminated explanation of the handshake result. */
+    char text[PEER_HANDSHAKE_TEXT_MAX + 1];
 };
 
 /*

@@ -63,7 +63,8 @@ void peer_queue_rollback(struct peer_queue *queue, const struct peer_queue_mark 
 
 /*
  * Fills up to bufs_max buffers with pointers to the first max_bytes of queued data, and returns the
- * number of buffers used. The data stays valid until it is consumed, even if more data is appended.
+ * number of buffers used. The data stays valid until it is removed from the queue, even if more
+ * data is appended.
  */
 size_t peer_queue_peek(const struct peer_queue *queue, size_t max_bytes, uv_buf_t *bufs,
                        size_t bufs_max);

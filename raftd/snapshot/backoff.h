@@ -43,8 +43,8 @@ struct snapshot_backoff {
 /* How the caller should handle a failed transfer. */
 struct snapshot_backoff_decision {
     /*
-     * Delay before the failure is reported to the core. If 0, report the failure now. Otherwise
-     * wait until snapshot_backoff_due() returns the member.
+     * Delay before the failure is reported to the Raft core. If the delay is 0, report the failure
+     * now. Otherwise report it when snapshot_backoff_due() returns the member's id.
      */
     uint64_t pause_ms;
     uint32_t consecutive; /* Number of consecutive failures. */

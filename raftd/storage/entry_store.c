@@ -133,7 +133,10 @@ int entry_store_append(struct entry_store *store, const struct raft_entry *entri
 void entry_store_applied(struct entry_store *store, raft_index index)
 {
     assert(index <= entry_store_last_index(store));
-    /* index can be below the applied index if a snapshot was installed in the meantime. */
+    /*
+     * The `index` argument can be lower than store->applied if a snapshot was installed in the
+     * meantime.
+     */
     while (store->applied < index) {
         store->applied++;
         store->unapplied_bytes -= cost_of(at(store, store->applied));

@@ -39,8 +39,8 @@ raft_index term_runs_first_index(const struct term_runs *terms)
 }
 
 /*
- * Returns the position of the run (range of entries with the same term) that contains `index`. The
- * index must not precede the first run.
+ * Returns the array index of the run that contains log index `index`. A run is a range of entries
+ * with the same term. `index` must not precede the first run.
  */
 static size_t find(const struct ms_log_term_run *runs, size_t count, raft_index index)
 {
@@ -107,8 +107,8 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
         return MS_EPROTO;
     }
     /*
-     * A run is a range of entries with the same term. Merge the received run that overlaps the
-     * first known run into that run, and prepend the older received runs.
+     * A run is a range of entries with the same term. One received run overlaps the first known
+     * run, so merge those two runs. Then prepend the older received runs.
      */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));

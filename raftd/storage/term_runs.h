@@ -52,10 +52,10 @@ raft_term term_runs_at(const struct term_runs *terms, raft_index index);
 void term_runs_compact(struct term_runs *terms, raft_index index);
 
 /*
- * Prepends `count` older runs (ranges of entries with the same term), given in LOG_TERMS format.
- * The runs are ignored unless they extend to the first known index. If they do not all fit, the
- * newest runs are kept. Returns MS_EPROTO if the runs are not increasing or conflict with known
- * terms.
+ * Prepends `count` older runs, given in LOG_TERMS format. A run is a range of entries with the same
+ * term. The new runs are ignored if they do not reach the first known index. If there is no space
+ * for all of them, the newest are kept. Returns MS_EPROTO if the runs are not increasing or
+ * conflict with known terms.
  */
 int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older, size_t count,
                     raft_index older_last_index);

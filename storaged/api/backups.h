@@ -18,7 +18,8 @@
 #define API_BACKUPS_MAX 4
 
 /*
- * Bit that is set in this module's snapshot request ids and never in the supervisor's request ids.
+ * Flag that marks a snapshot request id as belonging to this module. The supervisor's request ids
+ * never have this bit set.
  */
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
@@ -26,11 +27,11 @@ struct api_backup {
     uint64_t snapshot_request_id; /* 0 if this slot is free */
     uint32_t instance;
     /*
-     * false if the backup has ended, even if the slot is still waiting for its snapshot request to
-     * complete
+     * true until the backup ends; after that, the slot can remain occupied until its snapshot
+     * request completes
      */
     bool is_active;
-    bool chunk_requested; /* the apid is waiting for the chunk at offset */
+    bool chunk_requested; /* true if the apid is waiting for the chunk at `offset` */
     uint64_t request;
     uint64_t offset;
     int status; /* any status other than MS_OK is sent to the apid and ends the backup */

@@ -109,7 +109,8 @@ static int return_command_alarm(struct apply_step *step)
 }
 
 /*
- * Returns the position of the command's alarm in the list, or the list length if it is not active.
+ * Returns the array index of the alarm that the command names, or the number of active alarms if
+ * that alarm is not active.
  */
 static size_t find(const struct apply_step *step)
 {

@@ -46,8 +46,8 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
     /*
-     * Store the time before the index. If storaged is killed in between, the old index paired with
-     * the new time is still a valid sample.
+     * Store the sample's time first and its log index second. If storaged is killed between the two
+     * stores, the old index paired with the new time is still a valid sample.
      */
     sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;

@@ -24,7 +24,7 @@
 
 /*
  * Upper limit on the time counted between two calls of apply_times_record(). Clients cannot renew
- * while storaged is down, so downtime must not use up their leases.
+ * their leases while storaged is down, so downtime must not use up those leases.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 

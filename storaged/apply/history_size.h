@@ -37,7 +37,7 @@ struct history_size {
     uint64_t bytes;                  /* sum of all buckets */
     uint64_t dropped_bytes;          /* history dropped by compaction since startup */
     uint64_t stored_bytes;           /* total size of the versions written since startup */
-    /* the array of closed buckets has changed since it was last written to the engine */
+    /* true if the array of closed buckets has changed since it was last written to the engine */
     bool buckets_changed;
     bool open_changed;
 };
@@ -53,8 +53,9 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
                        struct ms_err *err);
 
 /*
- * Records that a change made old key versions of total size `bytes` part of the MVCC history.
- * `revision` is the revision of the change, and must be the newest revision.
+ * Adds `bytes` to the size of the MVCC history. `bytes` is the total size of the key versions that
+ * a change overwrote or deleted. `revision` is the revision of that change, and must be the newest
+ * revision.
  */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 

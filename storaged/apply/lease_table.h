@@ -45,7 +45,8 @@ struct lease {
     uint64_t ttl_s;
     uint64_t remaining_s;     /* remaining time at the last checkpoint; 0 means the full TTL */
     raft_index renewal_index; /* log index of the grant or the last renewal */
-    bool is_key_owned; /* the lease belongs to a single key and ends with it (MS_OP_OWN_LEASE) */
+    /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
+    bool is_key_owned;
 };
 
 struct lease_table;

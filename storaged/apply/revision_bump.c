@@ -17,8 +17,9 @@
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
- * One day in milliseconds. If the clock shows a time before a previous restore, this amount is
- * added to the backup's term instead of deriving the new term from the clock.
+ * One day in milliseconds. The first term after a restore is normally derived from the clock. If
+ * the clock shows a time before a previous restore, the first term is instead the backup's term
+ * plus this amount.
  */
 #define TERM_STEP UINT64_C(86400000)
 

@@ -32,8 +32,8 @@
 #define REVISION_BUMP_PER_TERM UINT64_C(2048)
 
 /*
- * Amount by which a restore raises the revision if the clock is wrong, meaning that the revision
- * derived from the term would not exceed the current revision.
+ * Amount by which a restore raises the revision if the clock is wrong. The clock counts as wrong if
+ * the revision derived from the time-based term would not exceed the current revision.
  */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 

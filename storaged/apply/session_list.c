@@ -5,7 +5,10 @@
 
 #include "storaged/apply/sessions_private.h"
 
-/* Returns the position of the client's session, or the position at which to insert it. */
+/*
+ * Returns the array index of the client's session, or the array index at which to insert that
+ * session.
+ */
 static size_t position_of(const struct sessions *sessions, uint64_t client_id)
 {
     size_t low = 0;

@@ -232,8 +232,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 /*
- * Adds the size of a stored result body to the totals of its session and its chunk (group of
- * consecutive outcomes). The chunks must already be loaded.
+ * Adds the size of a stored result body to the totals of its session and its chunk. A chunk is a
+ * group of consecutive operation outcomes. The chunks must already be loaded.
  */
 static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)

@@ -48,8 +48,8 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
 }
 
 /*
- * Raises the session's watermark (the lowest sequence number whose outcome is kept) and drops the
- * chunks below the watermark. At most SESSIONS_CHUNKS_MAX chunks are dropped.
+ * Raises the session's watermark, which is the lowest sequence number whose outcome is kept. Drops
+ * the chunks of outcomes below the watermark, at most SESSIONS_CHUNKS_MAX of them.
  */
 static int raise_watermark(struct sessions *sessions, struct session *session, uint64_t watermark,
                            struct engine *engine, struct ms_err *err)
@@ -97,7 +97,10 @@ static int remove_session(struct sessions *sessions, size_t position, struct eng
     return rc;
 }
 
-/* Evicts the least recently used session. Log indexes are unique, so there are no ties. */
+/*
+ * Evicts the least recently used session. The last use is identified by a log index, so two
+ * sessions never tie.
+ */
 static int evict_session(struct sessions *sessions, struct engine *engine, struct ms_err *err)
 {
     size_t oldest = 0;
@@ -186,8 +189,8 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
 }
 
 /*
- * Finds or allocates the session and the chunk (group of consecutive outcomes) that will hold an
- * operation's outcome. All allocations happen here, before the session table is modified.
+ * Finds or allocates the session and the chunk that will hold an operation's outcome. A chunk is a
+ * group of consecutive outcomes. All allocations happen here, before the session table is modified.
  */
 static int find_or_allocate(struct sessions *sessions, const struct sessions_entry *entry,
                             struct session **session, struct session_chunk **chunk,
@@ -199,8 +202,9 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /*
-     * Reserve space for two sessions' worth of changed chunks. Evicting a session may change all of
-     * its chunks, and so may dropping the old outcomes of the current session.
+     * Reserve enough space in the list of changed chunks for two whole sessions. Evicting a session
+     * can change all of that session's chunks. Dropping old outcomes can change all of the current
+     * session's chunks.
      */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");

@@ -47,8 +47,8 @@
 #define SESSIONS_CHUNK 64
 
 /*
- * Maximum number of chunks per session. Beyond this limit, the session's oldest outcomes are
- * dropped and its watermark (the lowest sequence number kept) rises.
+ * Maximum number of chunks per session. Beyond this limit, the outcomes with the lowest sequence
+ * numbers are dropped, which raises the session's watermark.
  */
 #define SESSIONS_CHUNKS_MAX 1024
 
@@ -76,7 +76,8 @@ struct sessions;
 enum op_outcome_flag {
     OUTCOME_BODY_STORED = 1,  /* the result body is stored */
     OUTCOME_BODY_OMITTED = 2, /* the result had a body, but it was too large to store */
-    OUTCOME_WROTE = 4,        /* the operation created the revision that the outcome holds */
+    /* the operation created the revision that is stored in this outcome */
+    OUTCOME_WROTE = 4,
 };
 
 struct op_outcome {
@@ -130,8 +131,8 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
                    uint64_t *seq, struct op_outcome *out);
 
 /*
- * Records an operation's outcome and the client's acknowledgment. The operation's sequence number
- * must not be below the lowest sequence number that the session still keeps (asserted). Result
+ * Records an operation's outcome and the client's acknowledgment. Asserts that the operation's
+ * sequence number is at least the lowest sequence number that the session still keeps. Result
  * bodies are written to, or removed from, the engine's open batch immediately. Returns MS_ENOMEM,
  * with the table unchanged, or an engine error.
  */

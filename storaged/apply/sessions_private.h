@@ -11,7 +11,7 @@ struct session_chunk {
     uint64_t number; /* chunk number: an operation's sequence number divided by SESSIONS_CHUNK */
     raft_index last_index;
     uint64_t watermark;
-    bool dirty; /* the chunk is listed in sessions->changed */
+    bool dirty; /* true if the chunk is listed in sessions->changed */
     /* total size of the result bodies stored for this chunk's operations */
     size_t body_bytes;
     uint64_t slots[SESSIONS_CHUNK]; /* encoded outcomes */
@@ -86,8 +86,8 @@ int session_body_store(struct session *session, struct session_chunk *chunk, str
                        const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
 /*
- * Deletes the stored result bodies of a chunk (group of consecutive outcomes) that is being
- * dropped.
+ * Deletes the stored result bodies of a chunk that is being dropped. A chunk is a group of
+ * consecutive operation outcomes.
  */
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,
                           struct engine *engine, struct ms_err *err);

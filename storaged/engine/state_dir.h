@@ -22,7 +22,8 @@
 
 /* The location of one state (an LMDB environment or a RocksDB database). */
 struct state_location {
-    uint64_t epoch; /* number that is unique for each state and names the state's directory */
+    /* unique number of this state, which is also used in the name of its directory */
+    uint64_t epoch;
     char path[STATE_DIR_PATH_BYTES];
 };
 
@@ -44,7 +45,7 @@ struct state_dir_ops {
      * just stale and is rebuilt.
      */
     bool durable;
-    bool shared; /* other processes can read the state's files directly */
+    bool shared; /* true if other processes can read the state's files directly */
 };
 
 /* Every implementation embeds this struct as its first member and initializes it. */
@@ -52,7 +53,8 @@ struct state_dir {
     const struct state_dir_ops *ops;
     int dir_fd;                   /* descriptor of `directory`, owned by the implementation */
     struct state_location in_use; /* the state that is in use; its epoch is 0 if there is none */
-    bool from_checkpoint;         /* the state in use was loaded from a shutdown checkpoint */
+    /* true if the state in use was loaded from a shutdown checkpoint */
+    bool from_checkpoint;
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
@@ -104,8 +106,8 @@ int state_dir_create_engine(const struct state_dir *state_dir,
                             struct ms_err *err);
 
 /*
- * Starts using the state at the given location. Returns the epoch (directory number) of the state
- * that was in use before.
+ * Starts using the state at the given location. Returns the directory number (epoch) of the
+ * previously used state.
  */
 uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location);
 

@@ -3,8 +3,8 @@
  * meaning that the data is buffered for the next sync.
  *
  * A message may contain more entries than fit into one batch. Such a message is staged in chunks,
- * with a sync whenever the batch is full. struct append_staging keeps the position within the
- * message between calls.
+ * with a sync whenever the batch is full. struct append_staging remembers between calls how much of
+ * the message has been staged.
  */
 #ifndef METASTORE_STORAGED_LOG_APPEND_STAGING_H
 #define METASTORE_STORAGED_LOG_APPEND_STAGING_H
@@ -22,15 +22,15 @@
 #define APPEND_STAGING_CHUNK_ENTRIES 256
 
 /*
- * Callback that protects the received snapshot with this index and term from removal, because the
- * log is about to be reset to start after that snapshot. Returns false if the snapshot does not
- * exist. The log must not be changed in that case.
+ * Callback that is called just before the log is reset to start after a received snapshot. The
+ * callback protects the snapshot with this index and term from removal. Returns false if that
+ * snapshot does not exist, in which case the log must not be changed.
  */
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 
 /*
- * Progress of the message being staged. The caller receives an IPC message into `message`, and
- * releases the message once `busy` is false again.
+ * Progress of the message that is being passed to the log store. The caller receives an IPC message
+ * into the `message` field, and releases that message once `busy` is false again.
  */
 struct append_staging {
     append_staging_claim *claim; /* Callback supplied by the caller. */

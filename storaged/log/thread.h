@@ -57,7 +57,7 @@ struct log_thread_snapshot_done {
 /* Conditions under which raftd must stall writes. */
 struct log_thread_write_stall {
     bool stalls; /* If true, pause writes now, unless writes are already being rejected. */
-    /* When the log is low on disk space, stall writes instead of rejecting them. */
+    /* If true, pause writes instead of rejecting them when the log is low on disk space. */
     bool waits_for_space;
 };
 
@@ -66,9 +66,9 @@ struct log_thread_write_stall {
  * event's flag is false, the fields that describe that event are zero.
  */
 struct log_thread_events {
-    bool failed; /* The log thread has failed and exited. The process must exit too. */
+    bool failed; /* True if the log thread has failed and exited. The process must then exit too. */
     struct ms_err failure;
-    bool protocol_error; /* raftd violated the IPC protocol, and its link was closed. */
+    bool protocol_error; /* True if raftd violated the IPC protocol and its link was closed. */
     struct ms_link_info peer;
     const char *protocol_error_text; /* Static string that describes the violation. */
     bool space_changed;
@@ -76,7 +76,7 @@ struct log_thread_events {
     struct ms_err full_reason;
     /* If not 0, compacting the log up to this index discards the corrupt entries. */
     raft_index discard_to;
-    bool snapshot_recorded; /* A log_thread_snapshot_done() request has completed. */
+    bool snapshot_recorded; /* True if a log_thread_snapshot_done() request has completed. */
     uint64_t dropped;       /* Number of the last completed log_thread_drop_link() request. */
 };
 
@@ -129,8 +129,8 @@ int log_thread_fd(const struct log_thread *thread);
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*
- * Makes the messages waiting on the link durable (unless the disk is full), then stops and frees
- * the log thread. `thread` may be NULL.
+ * Makes the messages waiting on the link durable, unless the disk is full. Then stops and frees the
+ * log thread. `thread` may be NULL.
  */
 void log_thread_stop(struct log_thread *thread);
 

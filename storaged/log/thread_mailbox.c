@@ -116,7 +116,7 @@ void log_thread_take_requests(struct log_thread *thread)
     if (requests->drop_link) {
         /*
          * Discard a link that the log thread has not started using yet. Either a newer link
-         * replaces that link, or the raftd at its other end has also died.
+         * replaces it, or the raftd process at its other end has died.
          */
         older = pending->link;
         pending->link = requests->link;

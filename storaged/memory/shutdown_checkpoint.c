@@ -44,8 +44,8 @@
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
- * Writing the shutdown checkpoint has a time limit. After 1/ESTIMATE_AFTER_DIVISOR of that time,
- * the write is abandoned if it is too slow to finish within the limit.
+ * Writing the shutdown checkpoint has a time limit. Once 1/ESTIMATE_AFTER_DIVISOR of that time has
+ * passed, the write is abandoned if its speed so far is too low to finish in time.
  */
 #define ESTIMATE_AFTER_DIVISOR 8
 

@@ -27,9 +27,9 @@ struct memory_space {
     /* Number of LMDB commits since the memory usage was last measured. */
     uint32_t unmeasured_commits;
     uint64_t measured_file_bytes; /* File size when the memory usage was last measured. */
-    /* The file system had no space to preallocate more of the file. */
+    /* True if the file system had no space to preallocate more of the file. */
     bool cannot_grow;
-    /* The file cannot grow (cannot_grow is true) and also has too few free pages. */
+    /* True if the file cannot grow and also has too few free pages. */
     bool exhausted;
     bool full;
 };

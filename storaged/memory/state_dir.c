@@ -49,8 +49,8 @@ struct memory_state_dir {
     struct state_dir base;
     int parent_fd; /* Descriptor of the directory that contains the state directory. */
     /*
-     * Descriptor of the file that records which node owns the directory. This process has locked
-     * the file.
+     * Descriptor of the owner file, which records which node owns the state directory. This process
+     * holds a lock on the file.
      */
     int owner_fd;
     int marker_fd;
@@ -251,8 +251,8 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
         /*
-         * The crash marker file was missing. A crash cannot be ruled out, because the removed file
-         * may have recorded a crash.
+         * The crash marker file was missing. That file may have recorded a crash before it was
+         * removed, so a crash cannot be ruled out.
          */
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {

@@ -19,7 +19,7 @@
 
 struct memory_state_dir_options {
     const char *memory_dir; /* The --memory-dir option. */
-    /* True if --memory-dir was not set, so a missing directory is not an error. */
+    /* True if --memory-dir was not set. In that case, a missing directory is not an error. */
     bool dir_is_default;
     /* Absolute path of the node's data directory, which is the fallback location. */
     const char *node_dir;

@@ -1,6 +1,6 @@
 /*
- * Finds the newest usable state in a data directory, and writes a backup that contains this state
- * and the log entries after it.
+ * Finds the newest usable snapshot or RocksDB state in a data directory, and writes a backup that
+ * contains this state and the log entries after it.
  */
 #include "storaged/offline/extract.h"
 

@@ -1,6 +1,7 @@
 /*
- * Replays a backup's log suffix (the log entries stored after its state) in a temporary memory
- * engine. The engine's file is on disk, so the state may be larger than memory.
+ * Replays a backup's log suffix in a temporary memory engine. The log suffix consists of the log
+ * entries stored after the backup's state. The engine's file is on disk, so the state can be larger
+ * than memory.
  */
 #include "storaged/offline/replay.h"
 
@@ -31,8 +32,8 @@ struct replay {
     struct apply *apply;
     struct engine_snapshot *result;
     /*
-     * The sink that items are forwarded to: the engine's sink during loading, and the caller's sink
-     * during export.
+     * The sink that receives the forwarded snapshot items. This is the engine's sink while the
+     * backup is being loaded, and the caller's sink during the export.
      */
     struct engine_sink next;
     uint64_t created_ms; /* Creation time of the backup. */

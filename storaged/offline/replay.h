@@ -1,6 +1,6 @@
 /*
- * Applies a backup's log suffix (the log entries after its applied index; see
- * snapshot/log_suffix.h) to the state in that backup.
+ * Applies a backup's log suffix to the state in that backup. The log suffix consists of the log
+ * entries after the backup's applied index (see snapshot/log_suffix.h).
  *
  * Transaction conditions in these entries refer to revisions assigned by earlier entries. The
  * entries are therefore applied in a temporary engine, exactly as the old cluster applied them.

@@ -1,6 +1,6 @@
 /*
- * The change map keeps each item both in a hash table (for lookup by key) and in a queue (ordered
- * by last use).
+ * The change map keeps each item both in a hash table, for lookup by key, and in a queue that is
+ * ordered by last use.
  */
 #include "storaged/rocks/change_map.h"
 

@@ -23,7 +23,8 @@ struct rocks_log_options {
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;
     unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */
-    bool read_only;           /* Modify nothing, and report the store as out of disk space. */
+    /* If true, nothing is modified, and the store reports that it is out of disk space. */
+    bool read_only;
 };
 
 #define ROCKS_LOG_BATCH_BYTES_MIN (UINT64_C(64) << 10)

@@ -44,7 +44,7 @@ enum record_type {
 #define CRC32C_POLYNOMIAL UINT32_C(0x82f63b78)
 #define CRC32C_MASK       UINT32_C(0xa282ead8)
 
-/* The contents of a log file, and the CRC table used to verify its records. */
+/* The contents of a file in RocksDB's log format, and the CRC table used to verify its records. */
 struct log_bytes {
     const uint8_t *data;
     size_t len_bytes;
@@ -158,10 +158,10 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * Search for a write that starts after the invalid record. Each later block starts with a
-     * record, so its records are easy to find. Within the current block, try every offset, because
-     * the invalid record's length field may be wrong. Crafted client data could make a torn write
-     * look like corruption, but never the reverse.
+     * Search for a write that starts after the invalid record. The records in later blocks are easy
+     * to find, because each block starts with a record. Within the current block, try every offset,
+     * because the invalid record's length field may be wrong. Crafted client data could make a torn
+     * write look like corruption, but never the reverse.
      */
     if (begins_in_block(&log, torn)) {
         return false;

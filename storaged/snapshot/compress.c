@@ -8,8 +8,8 @@
 #include <zstd.h>
 
 /*
- * Snapshots compete with client requests for CPU time. Higher zstd levels cost more CPU but barely
- * reduce the size.
+ * The zstd compression level. Snapshots compete with client requests for CPU time, and higher
+ * levels cost more CPU but barely reduce the size.
  */
 #define LEVEL 1
 
@@ -98,7 +98,8 @@ int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_
                         size_t compressed_bytes, uint8_t *dst, size_t *payload_bytes)
 {
     /*
-     * One-shot decompression writes only to dst, respects its size, and allocates no window buffer.
+     * One-shot decompression writes only to dst, never past its end, and allocates no window
+     * buffer.
      */
     size_t done = ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed,
                                       compressed_bytes);

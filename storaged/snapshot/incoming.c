@@ -16,14 +16,15 @@
 /*
  * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
  * final SNAP_PROGRESS is sent or the transfer is canceled. A canceled receiver thread exits
- * asynchronously and can outlive its transfer. The next receiver thread starts only after that
- * thread has exited, because both threads could write to the same file.
+ * asynchronously and can outlive its transfer. The next receiver thread starts only after the
+ * canceled thread has exited, because both threads could write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
     int event_fd;
     struct snapshot_receiver *receiver; /* NULL if no receiver thread is running. */
-    bool canceling;                     /* The receiver was canceled and has not exited yet. */
+    /* True if the receiver thread was canceled and has not exited yet. */
+    bool canceling;
     bool active;
     struct ms_snap_receive transfer;
     bool begun;

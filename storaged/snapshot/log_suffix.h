@@ -25,9 +25,10 @@
 #include "storaged/log/store.h"
 
 /*
- * If no entry has been applied yet, sets *info to the state after the first log entry. That entry
- * is a leader's initial entry and does not change the store. Does nothing if entries have been
- * applied. Returns MS_EUNAVAILABLE if nothing has been applied and the log is empty.
+ * Adjusts *info for a node that has not applied any entry yet, so that *info describes the state
+ * after the first log entry. That entry is a leader's initial entry and does not change the store.
+ * Does nothing if entries have been applied. Returns MS_EUNAVAILABLE if nothing has been applied
+ * and the log is empty.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                              struct ms_err *err);

@@ -28,8 +28,8 @@ struct session {
     uint64_t id;
     raft_index min_index;
     int status;   /* Error status of a rejected session. */
-    bool due;     /* The session is open, but SNAP_OPENED has not been sent yet. */
-    bool corrupt; /* The open session's snapshot was found to be corrupt. */
+    bool due;     /* True if the session is open but SNAP_OPENED has not been sent yet. */
+    bool corrupt; /* True if the open session's snapshot was found to be corrupt. */
     int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
     size_t conf_bytes;
@@ -117,7 +117,7 @@ static struct session *find_free(struct snapshot_outgoing *out)
 /* ---- corrupt snapshots ---- */
 
 /*
- * Quarantines a corrupt snapshot (renames it to NAME.corrupt), and marks all sessions that are
+ * Quarantines a corrupt snapshot by renaming it to NAME.corrupt. Marks all sessions that are
  * reading that snapshot as failed.
  */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,

@@ -101,8 +101,8 @@ static bool try_complete(const struct snapshot_requests *requests,
 
     if (req->with_log) {
         /*
-         * This request needs the log entries after the applied index, and regular snapshot files do
-         * not contain those entries.
+         * A regular snapshot file cannot satisfy this request, because the request needs the log
+         * entries after the applied index.
          */
         return false;
     }

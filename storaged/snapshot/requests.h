@@ -40,12 +40,13 @@ struct snapshot_request {
      * (the log suffix).
      */
     bool with_log;
-    bool begun; /* The backup for this request is being written. */
+    bool begun; /* True while the backup for this request is being written. */
 };
 
 struct snapshot_requests {
     struct snapshot_requests_events events;
-    bool has_new; /* A request has arrived since the last snapshot_requests_run(). */
+    /* True if a request has arrived since the last call of snapshot_requests_run(). */
+    bool has_new;
     size_t count;
     struct snapshot_request list[SNAPSHOT_REQUESTS_MAX];
 };
@@ -78,9 +79,9 @@ bool snapshot_requests_run(struct snapshot_requests *requests, const struct snap
                            struct ms_instant now);
 
 /*
- * Sets the `begun` flag of every request that needs a backup with the log suffix. Returns true if
- * there are any such requests. The caller must then start the backup and pass its outcome to
- * snapshot_requests_complete_backup() or snapshot_requests_fail().
+ * Sets the `begun` flag of every request that needs a backup that includes the unapplied log
+ * entries. Returns true if there are any such requests. The caller must then start the backup and
+ * pass its outcome to snapshot_requests_complete_backup() or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 

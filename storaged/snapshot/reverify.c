@@ -18,7 +18,7 @@ struct snapshot_reverify {
     struct work_thread thread;
     /* Last snapshot that passed verification. Its index is 0 if there is none. */
     struct snapshot_file last_valid;
-    /* The verification thread owns the following fields while it is busy. */
+    /* While a verification is running, the following fields belong to the verification thread. */
     struct snapshot_file file;
     int fd;
     int status;

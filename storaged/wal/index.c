@@ -225,8 +225,8 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * Batches dropped from the segment index can be ignored. Each such batch was replaced by a
-     * later batch that starts at the same or a lower log index.
+     * Batches that were dropped from the segment index can be ignored. Each of them was replaced by
+     * a later batch that starts at the same log index or at a lower one.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

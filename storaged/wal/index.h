@@ -33,8 +33,8 @@ struct wal_conf_location {
 /*
  * In-memory index of the batches in one segment. A batch is dropped from the index when later
  * batches replace all its entries, so `locations` is strictly ascending in both `lowest` and
- * `block`. To find an entry of this segment, use the last location whose `lowest` field (its lowest
- * entry index) is not greater than the entry's index.
+ * `block`. The `lowest` field is a batch's lowest entry index. An entry is in the last batch whose
+ * `lowest` does not exceed the entry's index.
  */
 struct wal_index {
     struct wal_batch_location *locations;

@@ -44,7 +44,7 @@ struct wal_prealloc {
     bool stop;
 
     /* The remaining fields are private to the preallocation thread. */
-    /* Segments below this sequence number have been retired (renamed for recycling or deleted). */
+    /* Segments below this sequence number have been either renamed for recycling or deleted. */
     uint64_t oldest;
     char retired[WAL_PREALLOC_RETIRED_MAX][WAL_NAME_BYTES];
     size_t retired_count;
@@ -73,8 +73,9 @@ static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
 }
 
 /*
- * Retires (renames for recycling, or deletes) the segments with sequence numbers in [oldest, end).
- * The segments are retired in ascending order, so that the remaining segments never have a gap.
+ * Retires the segments with sequence numbers in [oldest, end), by either renaming them for
+ * recycling or deleting them. The segments are retired in ascending order, so that the remaining
+ * segments never have a gap.
  */
 static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 {
@@ -129,9 +130,9 @@ struct prealloc_task {
 
 /*
  * Checks that the disk space reserved for other files is free. If the task needs a new segment,
- * that space must still be free after the segment is created. To free space, deletes the files that
- * were kept for recycling, except for one file if a segment is needed. Returns MS_ENOSPC if free
- * space is insufficient.
+ * that space must still be free after the segment is created. To free space, this function deletes
+ * the files that were kept for recycling. It keeps one of them if a segment is needed. Returns
+ * MS_ENOSPC if free space is insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)
@@ -140,7 +141,10 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     uint64_t min_free = task->reserve_bytes;
 
     if (task->reserve_bytes == WAL_PREALLOC_RESERVE_ALL) {
-        /* The log's first segment is always required, so it may use the reserved disk space. */
+        /*
+         * The log's first segment is always required, so it is allowed to use the reserved disk
+         * space.
+         */
         return MS_OK;
     }
     if (task->needs_segment && prealloc->retired_count == 0) {
@@ -255,11 +259,14 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
     if (task->needs_segment && rc == MS_OK) {
         rc = prealloc_create_segment(prealloc, task->sequence, &err);
     } else if (task->needs_segment && prealloc->retired_count > 0) {
-        /* Recycling a file needs no additional disk space. */
+        /*
+         * Create the segment even though disk space is low, because recycling a file needs no
+         * additional space.
+         */
         (void)prealloc_create_segment(prealloc, task->sequence, NULL);
     }
     if (rc == MS_OK) {
-        /* Ignore any error that was caused by a file that could not be recycled. */
+        /* The iteration succeeded, so clear any error left by a file that could not be recycled. */
         err.status = MS_OK;
     }
     prealloc_publish_status(prealloc, &err);

@@ -117,8 +117,9 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         return DISK_IO_ERROR(err, "cannot create %s", name);
     }
     /*
-     * Before writing the new header, make the recycled file's earlier rename to its temporary name
-     * durable. If a crash restored the old name, the new header would appear corrupt.
+     * The recycled file was renamed to a temporary name earlier. Make that rename durable before
+     * writing the new header. Otherwise a crash could restore the old name, and the new header
+     * would appear corrupt.
      */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", name);

@@ -2,8 +2,8 @@
  * Naming, creation and recycling of WAL segment files.
  *
  * A file receives its segment name only after its disk space is allocated and its header is
- * durable. Unfinished files and retired files (obsolete segments kept for recycling) have the
- * suffix ".tmp" and may be removed at startup.
+ * durable. Obsolete segments that are kept for recycling are called retired. Retired files and
+ * unfinished files have the suffix ".tmp" and can safely be removed at startup.
  */
 #ifndef METASTORE_STORAGED_WAL_SEGMENT_H
 #define METASTORE_STORAGED_WAL_SEGMENT_H
@@ -39,7 +39,7 @@ int wal_segment_error(struct ms_err *err, int status, uint64_t sequence, uint64_
  */
 bool wal_segment_name_parse(const char *name, uint64_t *sequence);
 
-/* Returns true if `name` is a temporary file that may be removed at startup. */
+/* Returns true if `name` is a temporary file that can safely be removed at startup. */
 bool wal_segment_is_temporary(const char *name);
 
 /*

@@ -78,8 +78,8 @@ void admin_snapshot_begin(struct client *client)
     struct ms_err err = {0};
 
     /*
-     * Fail early if the backup file already exists. If the file appears later, giving the finished
-     * backup its final name fails too, so no file is ever overwritten.
+     * Fail early if the backup file already exists. A file that appears later is not overwritten
+     * either, because giving the finished backup its final name then fails.
      */
     if (client->request.backup_file[0] != '\0' &&
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {

@@ -81,8 +81,8 @@ static void print_words(struct paragraph *paragraph, const char *text)
 }
 
 /*
- * Prints `value` between the strings `before` and `after`, without a line break. Prints nothing if
- * the value is NULL or empty.
+ * Prints `value` between the strings `before` and `after`, and keeps all three on one line. Prints
+ * nothing if the value is NULL or empty.
  */
 static void print_remark(struct paragraph *paragraph, const char *before, const char *value,
                          const char *after)

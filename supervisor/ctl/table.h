@@ -14,11 +14,9 @@ struct ctl_command {
     const char *summary;
     /* Long help, or NULL. Each line ends in a newline, and examples are indented. */
     const char *details;
-    /* Handler if this is a data command (a command that uses the etcd API), and otherwise NULL. */
+    /* Handler of a data command (a command that uses the etcd API). NULL for all other commands. */
     data_command_fn *run_data;
-    /*
-     * Handler if this is not a data command, that is, if run_data is NULL. Returns the exit status.
-     */
+    /* Handler that is called if run_data is NULL. Returns the exit status. */
     int (*run)(const struct arguments *arguments);
 };
 

@@ -52,8 +52,8 @@ struct identity {
 };
 
 /*
- * Syncs a directory. EACCES is ignored, because an unreadable directory was not created by this
- * program and so needs no sync.
+ * Syncs a directory. Skips the directory if opening it fails with EACCES. This program did not
+ * create such an unreadable directory, so the directory needs no sync.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {
@@ -407,8 +407,8 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
         return make_identity(datadir, config, err);
     }
     /*
-     * Sync the directory, because the process that wrote the identity file may have died before
-     * doing so.
+     * Sync the directory, because the process that wrote the identity file may have died before it
+     * synced the directory.
      */
     if (rc == MS_OK && fsync(datadir->dir_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot sync data dir %s", config->node_dir);

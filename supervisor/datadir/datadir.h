@@ -40,7 +40,8 @@ struct datadir {
     int lock_fd;
     uint64_t data_id; /* Random id of the data directory. Never 0. */
     /*
-     * True if this node has ever applied log entries. An empty log then means that data was lost.
+     * True if this node has ever applied log entries. If such a node has an empty Raft log, the
+     * node has lost data.
      */
     bool was_used;
 };

@@ -32,14 +32,14 @@ struct in_use_marker {
     uv_loop_t *loop;         /* Borrowed. */
     struct datadir *datadir; /* Borrowed. */
     /*
-     * A private copy of the configuration, because a reload may change the original while the
-     * marker is being written.
+     * A private copy of the configuration, because a configuration reload could change the original
+     * while the marker is being written.
      */
     struct ms_config config;
     /* ThreadSanitizer annotation for passing the struct between threads. */
     struct ms_tsan_sync handoff;
     bool running;
-    /* True during shutdown, when no new background write of the marker may start. */
+    /* True during shutdown. A new background write of the marker must not start then. */
     bool closing;
     /* True if the current failure to write the marker has already been logged. */
     bool failure_logged;

@@ -41,7 +41,8 @@ static char value[VALUE_BYTES + 1];
 #define SCATTER UINT64_C(7368787)
 
 /*
- * Generates a random value. Highly compressible values would unfairly favor stores that compress.
+ * Generates a random value. Highly compressible values would unfairly favor stores that compress
+ * their data.
  */
 static void make_value(uint64_t number)
 {

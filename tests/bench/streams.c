@@ -19,7 +19,7 @@ enum {
     WATCHES_PER_STREAM = 10, /* Number of watches on each gRPC stream in fanout mode. */
     RENEWAL_STREAMS = 8,
     IN_FLIGHT_MAX = 1024,
-    WRITES_AHEAD = 16, /* Maximum number of writes not yet delivered to all watches. */
+    WRITES_AHEAD = 16, /* Maximum number of writes whose events have not yet reached all watches. */
     WRITES_MAX = 1 << 20,
     VALUE_BYTES = 128
 };
@@ -66,8 +66,8 @@ static void on_watch(struct grpc_call *call, const void *message)
 }
 
 /*
- * Creates the watches on all connections except the first connection, which is used for writes. If
- * one_key is NULL, each watch gets its own key.
+ * Creates the watches, using every connection except the first. The first connection is used for
+ * writes. If one_key is NULL, each watch gets its own key.
  */
 static void create_watches(uint64_t per_stream, const char *one_key)
 {

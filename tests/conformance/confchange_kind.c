@@ -39,7 +39,10 @@ bool kind_parse_number(const char *text, uint64_t *number, char *error)
 
 static bool parse_change(const char *word, struct raft_change *change, char *error)
 {
-    /* One letter per change type, in the order of enum raft_change_type. */
+    /*
+     * One letter per configuration change type, in the order of enum raft_change_type: add voter,
+     * remove member, update member, add learner.
+     */
     static const char letters[] = "vrul";
     const char *letter;
 

@@ -109,7 +109,10 @@ static void describe_change(struct buffer *out, const struct raft_entry *entry)
         return;
     }
     for (size_t i = 0; i < change.count; i++) {
-        /* The letters "vrul" stand for the change types, in the order of enum raft_change_type. */
+        /*
+         * The letters "vrul" follow the order of enum raft_change_type: add voter, remove member,
+         * update member, add learner.
+         */
         buffer_add(out, " %c%" PRIu64, "vrul"[change.changes[i].type], change.changes[i].id);
     }
 }

@@ -37,7 +37,10 @@ static bool directory_is(const char *path, const char *name)
            ((size_t)(slash - path) == len || slash[-(ptrdiff_t)len - 1] == '/');
 }
 
-/* Determines a script's kind from its first command, or else from its directory name. */
+/*
+ * Determines a script's kind from its first command. If that command does not identify a kind, uses
+ * the name of the script's directory. The default kind is interaction.
+ */
 static const struct kind *detect_kind(const struct script *script)
 {
     for (size_t k = 0; k < KINDS && script->count > 0; k++) {

@@ -262,7 +262,10 @@ static int read_input(struct parser *parser, struct script_step *step)
     return line != NULL ? MS_OK : fail(parser, step->line, "no ---- after this directive");
 }
 
-/* Reads expected output that may contain blank lines and ends with two "----" lines. */
+/*
+ * Reads a step's expected output in the form that ends with two "----" lines. Output in this form
+ * can contain blank lines.
+ */
 static int read_framed(struct parser *parser, struct buffer *expected, size_t start)
 {
     bool separator = false;

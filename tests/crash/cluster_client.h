@@ -29,8 +29,9 @@ struct cluster_clients {
     _Atomic bool stopping;
     /* Generation number, which selects the set of keys that the clients currently use. */
     _Atomic uint64_t generation;
-    _Atomic bool is_serving[CLUSTER_NODES_MAX]; /* Nodes that clients may send requests to. */
-    /* Writes with a definite outcome, summed over all clients. */
+    /* True for each node that clients are allowed to send requests to. */
+    _Atomic bool is_serving[CLUSTER_NODES_MAX];
+    /* Number of writes whose outcome is known, summed over all clients. */
     _Atomic uint64_t completed_writes;
     _Atomic uint64_t failed_requests;
 };

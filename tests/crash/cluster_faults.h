@@ -19,12 +19,14 @@
 enum fault_kind {
     FAULT_NONE,
     /*
-     * The supervisor recovers from this fault and the next two faults without help from the test.
+     * The supervisor recovers from the three faults that kill a single worker. The test does not
+     * need to heal them.
      */
     FAULT_KILL_RAFTD,
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
-    FAULT_KILL_NODE, /* Each of the following faults lasts until the test heals it. */
+    /* This fault and each of the following faults last until the test heals them. */
+    FAULT_KILL_NODE,
     FAULT_CUT_POWER,
     FAULT_STOP_NODE,
     FAULT_STOP_RAFTD,
@@ -39,7 +41,7 @@ enum fault_kind {
 
 struct node_state {
     bool member;
-    bool leaving;           /* The node has been removed from the cluster. */
+    bool leaving;           /* True if the node has been removed from the cluster. */
     enum fault_kind fault;  /* The node's current fault, or FAULT_NONE. */
     struct ms_instant ends; /* Time at which the current fault ends. */
 };
@@ -50,12 +52,12 @@ struct faults {
     uint64_t random;
     struct node_state nodes[CLUSTER_NODES_MAX];
     uint64_t counts[FAULT_KINDS];
-    uint64_t blackouts; /* Simultaneous power failures of all nodes. */
+    uint64_t blackouts; /* Number of times that the power was cut to all nodes at once. */
     uint64_t added;
     uint64_t removed;
     /* Number of membership changes that succeeded while faults were still active. */
     uint64_t changed_during_faults;
-    uint64_t transfers; /* Leadership transfers requested. */
+    uint64_t transfers; /* Number of leadership transfers requested. */
     /* Admin socket connection that carried the last leadership transfer request, or -1. */
     int transfer_fd;
 };

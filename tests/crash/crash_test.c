@@ -43,9 +43,10 @@ enum {
      * Factor by which intervals and limits are multiplied for RocksDB, which takes a while to open.
      */
     ROCKSDB_SLOWDOWN = 3,
-    STOP_PERCENT = 4,      /* Share of faults that use SIGSTOP instead of SIGKILL. */
-    STEADY_KEYS = 16,      /* Keys that are written once and read continuously. */
-    RECOVERY_SAMPLES = 11, /* Number of timed kills of each worker. */
+    STOP_PERCENT = 4, /* Percentage of faults that use SIGSTOP instead of SIGKILL. */
+    STEADY_KEYS = 16, /* Number of keys that are written once and read continuously. */
+    /* Number of times that each worker is killed to measure its recovery time. */
+    RECOVERY_SAMPLES = 11,
     MEDIAN_MAX_MS = 100
 };
 
@@ -291,9 +292,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed. Reads keep working without storaged only once the node
- * has fully started. A new apid needs storaged to locate the data, and a new raftd needs storaged
- * in order to become the leader.
+ * Waits until both writes and reads succeed, which shows that the node has fully started. Before
+ * that point, reads depend on storaged: a new apid needs storaged to locate the data, and a new
+ * raftd needs storaged to become the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -403,9 +404,9 @@ static bool is_sanitized(void)
 }
 
 /*
- * Performs one more write as a barrier, which is applied after all pending writes. The barrier is
- * needed because proposals left in a dead apid's IPC ring can still be applied, although no client
- * is waiting for them.
+ * Performs one more write, which is applied after all pending writes and so acts as a barrier.
+ * Pending writes can exist even though no client is waiting, because proposals left in a dead
+ * apid's IPC ring can still be applied.
  */
 static void write_barrier(void)
 {
@@ -480,8 +481,9 @@ static int compare_samples(const void *left, const void *right)
 
 /*
  * Measures and prints each worker's recovery time while the writers run. Returns false if
- * `enforced` is set and a median exceeds the limit. The random kills cannot be used for this
- * measurement, because they overlap: one sample would include the restarts of other workers.
+ * `enforced` is true and a worker's median recovery time exceeds the limit. This function makes its
+ * own kills. The test's random kills overlap, so a time measured for one of them would include the
+ * restarts of other workers.
  */
 static bool check_recovery_times(bool enforced)
 {
@@ -546,7 +548,10 @@ static bool run(unsigned seconds, uint64_t seed)
     atomic_store(&phase, PHASE_ALL);
     run_killer(VICTIM_COUNT, seconds * 500, &killer_random);
 
-    /* The readers never block, so they would compete with the restarting worker for the CPU. */
+    /*
+     * Stop the reader threads. They never block, so they would compete with the restarting worker
+     * for the CPU.
+     */
     atomic_store(&stop_readers, true);
     for (unsigned i = 0; i < READERS; i++) {
         (void)pthread_join(readers[i].thread, NULL);

@@ -489,9 +489,9 @@ bool watcher_matches(const struct watcher *watcher, const struct watcher_event *
 }
 
 /*
- * Returns the first event in the array `all` that the watcher should have seen but did not see.
- * Returns NULL if there is no such event. Sets *seen to the corresponding position in the watcher's
- * events.
+ * Compares `watcher` with the reference watcher `all`. Returns the first event of `all` that
+ * `watcher` should have seen but missed, or NULL if there is none. Sets *seen to the corresponding
+ * index in watcher->events.
  */
 static const struct watcher_event *first_difference(const struct watcher *watcher,
                                                     const struct watcher *all, size_t *seen)

@@ -65,7 +65,8 @@ struct journal_file {
     uint64_t device;
     uint64_t inode;
     bool is_dir;
-    bool failed; /* An fsync failed, so cached data may not be on disk. */
+    /* True if an fsync of this file has failed, so the file's cached data might not be on disk. */
+    bool failed;
 };
 
 /* Kinds of function calls that fault injection can make fail. */
@@ -89,7 +90,7 @@ struct fault {
     bool armed;
     enum call call;
     uint64_t nth;    /* Which call of that kind gets the fault, counted from 1. */
-    bool persistent; /* If true, all later calls of the same kind fail too. */
+    bool persistent; /* If true, the nth call and all later calls of the same kind fail. */
     /* The errno value with which the call fails, or 0 to cause a short read or write instead. */
     int error;
     /*
@@ -105,7 +106,7 @@ struct run_result {
     bool finished; /* True if the process ran to completion. The `status` field is then valid. */
     int status;
     char text[JOURNAL_TEXT_BYTES];
-    int64_t leaked_allocations; /* Allocations that were not freed. */
+    int64_t leaked_allocations; /* Number of allocations that were not freed. */
     int leaked_descriptors;
     bool in_rocksdb_close; /* True if the process is inside rocks_close(), or was killed there. */
 };

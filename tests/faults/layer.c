@@ -37,8 +37,8 @@ struct open_file {
      */
     bool is_text;
     /*
-     * True for an LMDB file in memory. Calls on such a file are never shortened or interrupted,
-     * because LMDB does not handle those cases.
+     * True for an LMDB file in memory. Short reads, short writes and interruptions are never
+     * injected for such a file, because LMDB does not handle them.
      */
     bool is_mapped;
     uint32_t file;
@@ -255,7 +255,10 @@ static void record_open(int fd, int flags, bool existed, off_t old_bytes,
         op->file = file.file;
         layer_set_names(op, place, NULL);
     } else if (!journal_find(layer_journal, st.st_dev, st.st_ino, &file.file)) {
-        /* This descriptor refers to the parent of the directory whose operations are recorded. */
+        /*
+         * This descriptor refers to the parent directory of journal->root. Operations on that
+         * parent are not recorded.
+         */
         return;
     }
     if (existed && (flags & O_TRUNC) != 0 && old_bytes > 0) {
@@ -290,8 +293,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If the injected fault is a kill at this operation, exit before opening the file,
-             * because the operation is recorded only after the file has been opened.
+             * If the injected fault is a kill at this operation, exit now, before the file is
+             * opened. The operation is recorded only after the file has been opened, which would be
+             * too late for the kill.
              */
             exit_if_kill_due();
         }

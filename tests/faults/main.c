@@ -236,7 +236,8 @@ static void begin_job(struct round *round, size_t number)
         struct sweep_options own = *round->options;
         char scratch[JOURNAL_PATH_BYTES];
 
-        (void)signal(SIGALRM, SIG_DFL); /* SIGALRM must kill a run that hangs. */
+        /* Restore the default action of SIGALRM, because that signal must kill a run that hangs. */
+        (void)signal(SIGALRM, SIG_DFL);
         own.shard = number % own.shards;
         (void)snprintf(scratch, sizeof(scratch), "%s/%s-%" PRIu64, own.scratch, workload->name,
                        own.shard);

@@ -159,8 +159,8 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of the `total` cases fit into the effort budget, if each case reopens the files
- * the given number of times.
+ * Returns how many of the `total` test cases fit into the effort budget (options->effort). Each
+ * test case reopens the workload's files `reopenings` times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -513,7 +513,10 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .error = failure->error,
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
-    /* After a disk error, the supervisor still treats the state in memory as valid. */
+    /*
+     * An exit with MS_EIO does not count as a crash here, because the supervisor still trusts the
+     * state in memory after a disk error.
+     */
     run->live.crashed = result->status != MS_OK && result->status != MS_EIO;
     *fired = journal->fired > 0;
     (void)failure_text(failure, nth, text, sizeof(text));
@@ -551,8 +554,9 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * Once n exceeds the number of calls in the fault-free run, try every n until the fault is
-         * no longer triggered.
+         * `total` is the number of calls in a run without faults. Up to that number, test only a
+         * random sample of the calls. Beyond it, test every call until the fault is no longer
+         * triggered.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;

@@ -37,19 +37,20 @@ struct sweep_options {
      * the power cuts.
      */
     uint64_t shard;
-    bool stop_at_first_failure; /* Stop a workload at its first failure. */
+    bool stop_at_first_failure; /* If true, the testing of a workload stops at its first failure. */
     const char *scratch;        /* An empty directory. The files of failed runs are kept in it. */
 };
 
 /* Statistics of one workload. */
 struct tally {
-    uint64_t calls;       /* File operations in one run of the script. */
-    uint64_t points;      /* Operations at which the power was cut. */
-    uint64_t cuts;        /* Directories reopened after a power cut. */
-    uint64_t second_cuts; /* Power cuts made in a run that resumed after an earlier cut. */
-    uint64_t kills;       /* Processes killed. */
-    uint64_t failures;    /* Runs with a failing system call. */
-    uint64_t allocations; /* Runs with a failing allocation. */
+    uint64_t calls;  /* Number of file operations in one run of the workload's script. */
+    uint64_t points; /* Number of file operations at which a power cut was simulated. */
+    uint64_t cuts;   /* Number of directories that were reopened after a power cut. */
+    /* Number of power cuts in runs that had resumed after an earlier power cut. */
+    uint64_t second_cuts;
+    uint64_t kills;       /* Number of processes killed. */
+    uint64_t failures;    /* Number of runs with a failing system call. */
+    uint64_t allocations; /* Number of runs with a failing allocation. */
     /*
      * Estimated number of runs with an injected call failure, summed over all processes that share
      * the workload. The estimate assumes that no run is skipped.

@@ -34,7 +34,7 @@ static const struct response ok_response = {.status = 200, .type = RESPONSE_GRPC
 static struct http_server *server;
 static struct sockaddr_un address;
 static socklen_t address_bytes;
-static struct ms_queue calls; /* calls that have no complete response yet */
+static struct ms_queue calls; /* Queue of the HTTP/2 requests that have no complete response yet. */
 static unsigned request_count;
 
 static void require(int holds)

@@ -27,7 +27,10 @@ struct sim_client {
     raft_index floor; /* The cluster's commit index when the client's current read began. */
     raft_index read_index;
     struct raft_read_id read;
-    /* The last revision seen on any key, used to build preconditions that may hold. */
+    /*
+     * The last revision that the client saw on any key. The client uses it to build preconditions
+     * that have a chance of being true.
+     */
     uint64_t last_revision;
 };
 
@@ -301,8 +304,8 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
     }
     if (state->id.seq == node->renew_seq) {
         /*
-         * A quorum confirmed leadership as of the time when the ReadIndex request was made, so the
-         * leader lease is counted from that time.
+         * The quorum's responses confirm only that this node was the leader when it made the
+         * ReadIndex request. The leader lease therefore starts at the time of that request.
          */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =

@@ -71,7 +71,8 @@ struct disk_conf {
 struct disk {
     struct entry_log log;
     struct raft_hard_state hard;
-    struct disk_conf confs[DISK_CONFS_MAX]; /* Sorted by index. */
+    /* The cluster configuration after each membership change, sorted by log index. */
+    struct disk_conf confs[DISK_CONFS_MAX];
     size_t conf_count;
     struct machine snapshot; /* The latest snapshot. snapshot.applied is 0 if there is none. */
 };
@@ -80,7 +81,10 @@ struct disk {
 void disk_write(struct disk *disk, struct record_list *records);
 /* Discards all pending records. */
 void disk_lose(struct record_list *records);
-/* Stores a newer snapshot and compacts the log up to keep_after. */
+/*
+ * Stores `machine` as the disk's snapshot and compacts the log up to index keep_after. Does nothing
+ * unless `machine` is newer than the current snapshot.
+ */
 void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index keep_after);
 /*
  * Rebuilds the state machine from the snapshot and the log, up to the stored commit index. Stops

@@ -162,7 +162,10 @@ void faults_inject(struct sim *sim)
     }
 }
 
-/* Reports all outstanding snapshots as failed, so that the leader probes those members again. */
+/*
+ * Reports all outstanding snapshot transfers as failed, so that the leader probes their recipients
+ * again.
+ */
 static void fail_pending_snapshots(struct sim *sim, struct sim_node *node)
 {
     for (node_id id = 1; id <= SIM_NODES_MAX; id++) {

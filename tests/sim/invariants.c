@@ -478,8 +478,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     raft_term own_term = 0;
 
     /*
-     * Skip the check if a later term is on disk, because the write batch that stored that term may
-     * also have replaced the acknowledged entry.
+     * Skip the check of the acknowledged entry if a later term is on disk. The disk write that
+     * stored the later term might have replaced that entry too.
      */
     if (message->index <= node->disk.log.base_index || node->disk.hard.term > message->term) {
         return;

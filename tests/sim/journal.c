@@ -171,8 +171,9 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * Returns true if `write` contains the entry or snapshot with index `last` and term `term`, at
- * which the disk's log ends. Sets *entries to the number of entries of `write` that are on disk.
+ * `last` and `term` identify the end of the log on disk. Returns true if `write` contains the entry
+ * or snapshot with that index and term. Sets *entries to the number of entries of `write` that are
+ * on disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {

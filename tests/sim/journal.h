@@ -69,8 +69,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* Determines which writes must be resent after storaged has restarted. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*
- * Returns the highest index up to which the entries on disk will not be replaced. Entries after
- * that index may be about to be replaced by entries of a later term or by a snapshot.
+ * Returns the highest log index up to which the entries on disk will not be replaced. Entries of a
+ * later term or a snapshot might soon replace the entries after that index.
  */
 raft_index journal_settled(const struct journal *journal);
 /*

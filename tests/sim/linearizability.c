@@ -199,17 +199,13 @@ static void check_revisions(const struct lin_operation *const *sorted, size_t co
                             struct lin_report *report)
 {
     /*
-     * Among the writes whose revision is lower than the revision being checked, the write that was
-     * invoked last.
+     * Of all writes with a lower revision than the one being checked, this write was invoked last.
      */
     const struct lin_operation *latest = NULL;
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        /*
-         * Among the operations that have the revision being checked, the operation that returned
-         * first.
-         */
+        /* Of all operations with the revision being checked, this operation returned first. */
         const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
@@ -285,9 +281,9 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Returns true if the operation had no effect, so that it may be removed when a counterexample is
- * shrunk. A write cannot be removed, because a read of its value would then look invalid. Shrinking
- * may drop only a write's response.
+ * Returns true if the operation had no effect. Such an operation can be removed when a
+ * counterexample is shrunk. A write cannot be removed, because a read of its value would then look
+ * invalid. For a write, shrinking can drop only the response.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -419,8 +415,9 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * Try the shortened history both with and without the revisions of the affected
-                 * writes, because either search may reach its limit.
+                 * Check the shortened history twice: with and without the revisions of the writes
+                 * whose responses were dropped. Either check might reach the search limit without a
+                 * result.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);

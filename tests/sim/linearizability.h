@@ -58,8 +58,9 @@ struct lin_operation {
     uint64_t value;
     uint64_t expected; /* The revision required by LIN_IF_REVISION. */
     /*
-     * For LIN_DONE, the modification revision in the response. For LIN_UNKNOWN, the revision that
-     * the write has if it took effect. 0 if not known.
+     * For LIN_DONE, this is the modification revision in the response. For LIN_UNKNOWN, this is the
+     * revision of the write, assuming that the write took effect. The value is 0 if the revision is
+     * not known.
      */
     uint64_t revision;
     uint64_t invoked;

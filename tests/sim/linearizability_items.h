@@ -74,15 +74,18 @@ struct lin_named {
 };
 
 struct lin_items {
-    /* Sorted by invocation time. The lists of completed and pending items use the same order. */
+    /*
+     * The key's operations, sorted by invocation time. The lists of completed and pending
+     * operations use the same order.
+     */
     struct lin_item *items;
     size_t count;
-    struct lin_mention *mentions; /* Sorted by revision. */
+    struct lin_mention *mentions; /* The revisions that appear in the history, in sorted order. */
     size_t mention_count;
     /* The revisions that appear in the history but cannot be attributed to a specific write. */
     struct lin_mention *open;
     size_t open_count;
-    struct lin_named *named; /* Sorted by revision. */
+    struct lin_named *named; /* The revisions that appear in the history, in sorted order. */
     size_t named_count;
     uint32_t completed_head;
     uint32_t pending_head;
@@ -91,7 +94,10 @@ struct lin_items {
 
 /* How an operation relates to a state of its key. */
 enum lin_fit {
-    /* The operation cannot run in this state, or it has no response and would have no effect. */
+    /*
+     * The operation cannot run in this state. This value is also used for an operation that has no
+     * response and would have no effect.
+     */
     LIN_FIT_NEVER,
     LIN_FIT_NOTHING, /* The operation matches the state and does not change it. */
     LIN_FIT_CHANGE,  /* The operation matches the state and changes it. */

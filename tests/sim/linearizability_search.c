@@ -51,8 +51,8 @@ struct visit {
     /* The operation that led to this search node, or LIN_NOTHING at the root. */
     uint32_t item;
     /*
-     * The last visit on the path to this search node that was reached through a pending operation.
-     * This field may refer to the visit that contains it.
+     * The most recent visit on the search path whose node was reached through a pending operation
+     * (an operation without a response). That visit can be this visit itself.
      */
     uint32_t last_pending;
     /* The value of last_pending in the visit record of the parent search node. */
@@ -69,9 +69,15 @@ struct node {
      * Earliest return time of the completed operations that were already tried at this search node.
      */
     uint64_t earliest_return;
-    /* Length of search.trail before the operation that led to this node was added. */
+    /*
+     * The length that search.trail had before the search added the operation that led to this node.
+     */
     size_t trail;
-    size_t named; /* Number of leading elements of items.named that are already ordered. */
+    /*
+     * Number of leading elements of items.named whose operations the search has already placed in
+     * its order.
+     */
+    size_t named;
     /*
      * Index of this search node's record in search.visits, or LIN_NOTHING if the node has no
      * record.
@@ -119,7 +125,8 @@ struct search {
     size_t visit_count;
     const struct lin_limits *limits;
     uint64_t steps;
-    size_t fewest_left; /* The lowest value of completed_left seen at any dead end. */
+    /* The lowest value of completed_left that the search has seen at any dead end. */
+    size_t fewest_left;
     struct postponement postponement;
 };
 
@@ -192,8 +199,8 @@ static int grow_visits(struct search *search)
 }
 
 /*
- * Returns true if the current search node has used every pending write that the search node
- * recorded in `visit` had used.
+ * Compares the current search node with the earlier node recorded in `visit`. Returns true if every
+ * pending write used by the earlier node is also used by the current node.
  */
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
@@ -311,8 +318,8 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 }
 
 /*
- * Appends to the order every operation that can come next, matches the key's state, and does not
- * change that state.
+ * Appends to the search's order all operations that can come next and that match the key's state
+ * without changing it.
  */
 static void absorb(struct search *search, const struct lin_state *state)
 {

@@ -15,8 +15,9 @@
 
 /* The payload of a normal entry. */
 struct machine_command {
-    uint64_t client_id; /* Must be less than MACHINE_SESSIONS_MAX. */
-    uint64_t seq;       /* Sequence number, starting at 1. */
+    /* ID of the client that sent the command. Must be less than MACHINE_SESSIONS_MAX. */
+    uint64_t client_id;
+    uint64_t seq; /* Sequence number, starting at 1. */
     uint64_t ack; /* The client no longer needs results for sequence numbers below this value. */
     uint64_t key;
     uint64_t value;
@@ -26,7 +27,8 @@ struct machine_command {
 };
 
 struct machine_result {
-    uint64_t seq; /* 0 if there is no result. */
+    /* Sequence number of the command that produced this result, or 0 if there is no result. */
+    uint64_t seq;
     uint64_t revision;
     enum lin_outcome outcome;
 };

@@ -47,7 +47,7 @@ struct arguments {
     uint64_t shard;
     uint64_t shards;
     uint64_t seconds; /* Time limit, or 0 for none. */
-    uint64_t steps;   /* Steps per run, or 0 to derive the number from the seed. */
+    uint64_t steps;   /* Number of steps per run, or 0 to derive the number from the seed. */
     uint64_t seed;
     bool one;
     bool trace;

@@ -204,10 +204,10 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if a member that was just added again can safely be replaced by a new machine. The
- * new machine's disk has no votes or entries, so no node may still rely on the old machine. The old
- * machine must not have a later term than `node`, and must not be in any other node's
- * configuration.
+ * Returns true if `member`, which was just added to the cluster again, can safely be replaced by a
+ * new machine. The new machine's disk has no votes or entries, so the replacement is safe only if
+ * no node still relies on the old machine. The old machine must not have a later term than `node`.
+ * It also must not be in the configuration of any third node.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {

@@ -50,9 +50,7 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     bool lost;
     uint64_t delay_us;
 
-    /*
-     * check_response_durable() ignores forwarded requests, which still name their original sender.
-     */
+    /* This check ignores forwarded requests, whose sender field still names the original sender. */
     check_response_durable(sim, from, message);
     if (to == NULL) {
         return;
@@ -86,9 +84,10 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
 }
 
 /*
- * Returns true for a vote from a machine that has replaced a member, if the recipient has not
- * applied that membership change yet. The recipient would count the vote as coming from the old
- * machine. Real nodes detect this case by comparing data ids, which identify data directories.
+ * Returns true if the message is a vote from a new machine that has replaced a member, and the
+ * recipient has not applied that membership change yet. The recipient would count the vote as
+ * coming from the old machine. Real nodes detect this case by comparing the ids of their data
+ * directories.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                      const struct raft_message *packet)

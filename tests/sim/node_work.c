@@ -19,7 +19,8 @@ static int initial_state(void *ctx, struct raft_hard_state *hard, struct raft_co
 
     *hard = node->initial_hard;
     /*
-     * Use the configuration as of the applied index. Later configuration changes are applied again.
+     * Use the configuration as of the applied index. Configuration changes after that index will be
+     * applied again.
      */
     *conf = node->machine.conf;
     return MS_OK;
@@ -333,8 +334,8 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /*
-         * A restarted node may have granted a leader lease before it crashed, so it must not vote
-         * yet.
+         * Before it crashed, this node might have confirmed a leader lease that is still valid. The
+         * node must therefore not vote yet.
          */
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;

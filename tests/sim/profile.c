@@ -98,8 +98,8 @@ void profile_draw(struct sim *sim)
     profile->lease = sim_chance(sim, 350);
     if (profile->lease && profile->election_ticks < 10) {
         /*
-         * With fewer ticks per election timeout, an error of one tick would exceed the leader
-         * lease's safety margin.
+         * Use at least 10 ticks per election timeout. With fewer ticks, an error of one tick would
+         * exceed the leader lease's safety margin.
          */
         profile->election_ticks = 10;
     }

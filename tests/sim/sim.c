@@ -299,7 +299,7 @@ static void probe(struct sim *sim, struct sim_node *node)
     struct raft_entry entry = {.data = &command, .len_bytes = sizeof(command)};
     struct raft_slice copy = wire_copy_entries(&entry, 1);
 
-    /* The proposal is dropped while there is no leader. */
+    /* Ignore the result, because the Raft core drops the proposal if there is no leader. */
     (void)raft_propose(node->raft, copy.entries, 1);
     raft_slice_release(&copy);
     node_refresh_status(sim, node);
@@ -359,8 +359,8 @@ static void recover(struct sim *sim)
         next_event(sim);
         if (sim->now >= next_probe) {
             /*
-             * Propose at the leader half of the time, because a random node may have been removed
-             * and be unable to reach the leader.
+             * Send half of the proposals directly to the leader. A randomly chosen node might have
+             * been removed from the cluster and be unable to reach the leader.
              */
             struct sim_node *node = leader(sim);
 

@@ -49,10 +49,15 @@ struct sim_profile {
      * node_tick.c.
      */
     bool leads_on_when_removed;
-    bool lease;      /* Leaders serve reads from a leader lease that a quorum has confirmed. */
-    bool core_lease; /* Use RAFT_READ_LEASE, with faults restricted so that the mode is safe. */
+    /* If true, leaders serve reads from a leader lease that a quorum has confirmed. */
+    bool lease;
+    /*
+     * If true, the run uses RAFT_READ_LEASE, and faults are restricted so that this read mode is
+     * safe.
+     */
+    bool core_lease;
     bool changes_members;
-    bool in_order;               /* Links deliver messages in order, like TCP. */
+    bool in_order;               /* If true, network links deliver messages in order, like TCP. */
     uint32_t skew_permille;      /* Maximum clock drift. */
     uint32_t loss_permille;      /* Message loss rate. */
     uint32_t duplicate_permille; /* Message duplication rate. */
@@ -99,8 +104,8 @@ struct sim_node {
      */
     uint64_t machines_before;
     /*
-     * The node's votes up to this term were lost along with the disk of the previous machine that
-     * had this node id.
+     * The node's votes up to this term are lost. They were on the disk of the previous machine with
+     * this node id.
      */
     raft_term forgotten_term;
     /* Log index of the membership change that added the current machine with this node id. */
@@ -124,7 +129,8 @@ struct sim_node {
     size_t conf_count;
     /* Log index up to which configuration changes have been passed to the Raft core. */
     raft_index conf_seen;
-    raft_index cold_index; /* Entries up to this index must be loaded from disk before use. */
+    /* Log entries up to this index must be loaded from disk before the Raft core can use them. */
+    raft_index cold_index;
     bool fetching;
     bool work_scheduled;
     bool apply_scheduled;
@@ -209,7 +215,7 @@ struct sim {
     uint64_t memory_random; /* Separate random state for allocation failures. */
     uint64_t now;
     uint64_t step;
-    bool healing; /* True once faults have stopped. */
+    bool healing; /* True once fault injection has stopped. */
     struct sim_profile profile;
     struct schedule schedule;
     struct sim_node nodes[SIM_NODES_MAX];
@@ -305,8 +311,8 @@ void node_destroy(struct sim_node *node);
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /*
- * Updates whether a node may campaign. The node may campaign only after it has applied the
- * membership change that added the machine that now has its id.
+ * Updates whether the node is allowed to campaign. The node must first apply the membership change
+ * that added its current machine to the cluster.
  */
 void node_update_candidacy(struct sim_node *node);
 /* Starts raftd from storaged's state. Does nothing while storaged is down. */
@@ -425,8 +431,8 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the membership change at `index` is applied for the first time on any node. May
- * schedule a removed member to be added again, or give an added member a new machine.
+ * Called when the first node applies the membership change at `index`. Sometimes schedules a
+ * removed member to be added again, and sometimes gives an added member a new machine.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);
@@ -473,8 +479,8 @@ void check_snapshot(struct sim *sim, const struct sim_node *node,
 /* Checks that an applied entry is durable and yields the same state as on other nodes. */
 void check_applied(struct sim *sim, const struct sim_node *node, const struct raft_entry *entry);
 /*
- * Checks that a read at `index` is not stale. `floor` was the cluster's commit index when the read
- * began.
+ * Checks that a read served at log index `index` is not stale. `floor` is the commit index that the
+ * cluster had when the read began.
  */
 void check_read(const struct sim_node *node, raft_index index, raft_index floor, bool lease);
 /* Returns true if the node's log has a membership change in the range (applied, index]. */

@@ -31,7 +31,8 @@ bool cluster_can_cut(const struct cluster *cluster)
 /* ---- preparation ----------------------------------------------------------------------------- */
 
 /*
- * Writes the cluster key into the first node's directory, which is removed even if the test dies.
+ * Writes the cluster key into the first node's directory. That directory is removed even if the
+ * test dies.
  */
 static void write_key(struct cluster *cluster)
 {
@@ -259,8 +260,8 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     size_t count;
 
     /*
-     * Signal the supervisor first. If the signal is SIGSTOP, the supervisor then cannot react when
-     * its workers are stopped.
+     * Signal the supervisor before its workers. If the signal is SIGSTOP, this order keeps the
+     * supervisor from reacting to the suspended workers.
      */
     (void)kill(node->pid, signal_number);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);

@@ -35,8 +35,8 @@ struct cluster_node {
     bool is_initial_member;
     bool cut; /* True if the node is disconnected from all peers. */
     /*
-     * True if the node cannot reach other nodes that have this flag set. It can still reach the
-     * remaining nodes.
+     * True if the node belongs to the isolated group. Nodes in that group cannot reach each other
+     * but can reach all other nodes.
      */
     bool isolated;
 };

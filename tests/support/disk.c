@@ -22,7 +22,7 @@
 #include "tests/support/node.h"
 
 enum {
-    IMAGE_BYTES = 512 * 1024 * 1024 /* The image is a sparse file. */
+    IMAGE_BYTES = 512 * 1024 * 1024 /* Size of the file system image, which is a sparse file. */
 };
 
 static bool run(const char *const argv[])

@@ -71,7 +71,10 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     char *grown = response->body;
 
     if (needed_bytes > malloc_usable_size(grown)) {
-        /* Grow geometrically, because a sanitizer's realloc always copies. */
+        /*
+         * Allocate twice the needed size, so that reallocations are rare. A sanitizer's realloc()
+         * always copies the data.
+         */
         grown = realloc(grown, 2 * needed_bytes);
     }
     if (grown == NULL) {

@@ -233,7 +233,10 @@ void node_spawn(struct node *node, const struct node_launch *launch)
     if (node->pid == 0) {
         exec_node(node, launch, &line);
     }
-    /* The child also calls setpgid(), because either process may run first. */
+    /*
+     * The child makes the same setpgid() call, because either the parent or the child can run
+     * first.
+     */
     (void)setpgid(node->pid, node->pid);
     node->pid_fd = pidfd_open(node->pid, 0);
     check_that(node->pid_fd >= 0, "pidfd_open: %s", strerror(errno));

@@ -266,8 +266,8 @@ size_t traffic_count_lost(const struct traffic *traffic, const char *state)
             lost++;
         } else {
             /*
-             * The writer's requests and the key listing in `state` are in the same order, so search
-             * for the next key from this point on.
+             * The key listing in `state` has the same order as the writer's requests, so the search
+             * for the next key can start at this match.
              */
             state = at;
         }

@@ -166,8 +166,8 @@ Test(admin, excess_clients_are_rejected_immediately)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int i = 0; i < 10; i++) {
         /*
-         * Run this check repeatedly, because the node's rejection of the connection races with
-         * metastorectl sending its command.
+         * Run this check repeatedly to cover a race: the node can reject the connection before or
+         * after metastorectl sends its command.
          */
         cr_assert_eq(ctl("status", NULL, NULL), 1, "%s", out);
         cr_assert_str_eq(out, "error: too many admin clients\n");

@@ -47,8 +47,9 @@ static char *read_all(const char *url)
 /* ---- background writer of key pairs ---- */
 
 /*
- * A writer that stores an increasing number under one key and then under a second key. In any
- * consistent state, the first key's value is equal to the second key's value or is higher by one.
+ * A writer that stores an increasing number in a pair of keys, always writing the first key before
+ * the second. In any consistent state, the first key's value either equals the second key's value
+ * or exceeds it by one.
  */
 struct pairs {
     struct http_client *client;
@@ -115,8 +116,9 @@ static long read_number(const char *url, const char *path)
 }
 
 /*
- * Asserts that a restored node has every pair of writes (see struct pairs) that was acknowledged
- * before the backup, and that the values of both keys come from one consistent state.
+ * Asserts that a restored node has all writes to the key pair that were acknowledged before the
+ * backup. Also asserts that the values of both keys come from one consistent state. See struct
+ * pairs.
  */
 static void expect_pairs(const char *url, long acked_before, long acked_after)
 {
@@ -366,8 +368,8 @@ static void wait_leader_at(size_t position)
 }
 
 /*
- * Two nodes are restored in place, and the third restarts with the old cluster's data. The restored
- * nodes must reject the third node and must not receive any of its data.
+ * Two nodes are restored from a backup, and the third restarts with the old cluster's data. The
+ * restored nodes must reject the third node and must not receive any of its data.
  */
 Test(backup, node_of_the_old_cluster_is_rejected)
 {
@@ -426,7 +428,10 @@ Test(backup, node_of_the_old_cluster_is_rejected)
 
 /* ---- interrupted backups ---- */
 
-/* No matter when storaged is killed, the backup either completes, or fails and leaves no file. */
+/*
+ * storaged is killed at various moments during a backup. Each backup must either complete or fail
+ * without leaving a file.
+ */
 Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 {
     const char *const argv[] = {node_ctl(), "-S", node.admin_path, "backup", backup_path, NULL};

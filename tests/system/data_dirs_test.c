@@ -8,8 +8,8 @@
 MEMBERS_SUITE(data_dirs);
 
 /*
- * Removes a member and adds it again with an empty data directory. A member whose data directory is
- * rejected suggests this fix in its log output.
+ * Removes a member and adds it again with an empty data directory. This is the fix that a member
+ * suggests in its log messages when its data directory is rejected.
  */
 static void readd_member(unsigned leader, unsigned member)
 {

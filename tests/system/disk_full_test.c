@@ -31,7 +31,11 @@ enum {
     VALUE_BYTES = 100000,
     DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
-    TRIES_WITHOUT_SPACE = 7, /* More restarts than --restart-intensity allows for crashes. */
+    /*
+     * Number of restarts without disk space. It exceeds the number of crashes that
+     * --restart-intensity allows.
+     */
+    TRIES_WITHOUT_SPACE = 7,
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
     LARGE_DISK_BYTES = 1024 * 1024 * 1024,
     /*
@@ -236,9 +240,7 @@ Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
     node_finish(&node);
 }
 
-/*
- * storaged may fail to start for lack of disk space any number of times without stopping the node.
- */
+/* However often storaged fails to start for lack of disk space, the node must keep running. */
 Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
@@ -393,8 +395,8 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * When the Raft log is stored in RocksDB, the log can only estimate its own size. The space that
- * the next snapshot needs is therefore an estimate too.
+ * When the Raft log is stored in RocksDB, only an estimate of the log's size is available. The
+ * space that the next snapshot needs is therefore an estimate too.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {

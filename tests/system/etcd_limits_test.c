@@ -85,8 +85,8 @@ static void scan_many_keys(void)
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
     /*
-     * The same large transaction is rejected if it contains a write, because it can then no longer
-     * be executed in small steps.
+     * The same large transaction is rejected if it contains a write, because only a read-only
+     * transaction can be executed in small steps.
      */
     ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
                                             "{\"request_put\":{\"key\":\"eA==\"}}]}")),
@@ -112,7 +112,7 @@ static void read_large_values(void)
 }
 
 /*
- * Returns a range request whose start key is a maximum-length key of tildes, followed by a zero
+ * Returns a range request whose start key consists of the maximum number of tildes plus a zero
  * byte. "~~~" is "fn5+" in base64.
  */
 static const char *range_after_longest_key(void)

@@ -64,7 +64,7 @@ static void begin(struct caller *caller)
         grpc_begin(&grpc, &caller->call, "KV/Range", &request, true);
         break;
     default:
-        grpc_add_text(&part, 3, caller->key); /* Compare the key's version. */
+        grpc_add_text(&part, 3, caller->key); /* Make the put conditional on the key's version. */
         grpc_add_number(&part, 4, version_of(caller));
         grpc_add_bytes(&request, 1, part.bytes, part.len_bytes);
         add_put(&put, caller);

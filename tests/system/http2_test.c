@@ -40,8 +40,8 @@ enum {
 };
 
 /*
- * HPACK-encoded method, scheme "http" and authority "x" (RFC 7541, section 6). The path must
- * follow.
+ * HPACK-encoded request headers (RFC 7541, section 6): the method, the scheme "http" and the
+ * authority "x". The caller must append the path.
  */
 static const char get[] = "\x82\x86\x01\x01x\x04";
 static const char put[] = "\x02\x03PUT\x86\x01\x01x\x04";
@@ -363,8 +363,8 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * Range reads are executed in small steps, so many of them start before the first response reveals
- * that the client is not reading its responses.
+ * The node executes range reads in small steps, so it starts many of them before it produces the
+ * first response. Only then can the node notice that the client is not reading responses.
  */
 Test(http2, unread_range_responses_are_bounded)
 {

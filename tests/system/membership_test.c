@@ -118,8 +118,8 @@ Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
     wait_caught_up(away, leader);
     node_stop(&peers[away].node);
     /*
-     * Write more entries than raftd caches for lagging followers, and continue until the log has
-     * been compacted.
+     * Write more entries than raftd caches for lagging followers, and keep writing until the Raft
+     * log has been compacted.
      */
     for (int i = 0; i < 1500 || (i < 6000 && status_number_at(leader, "first_index") < 500); i++) {
         (void)snprintf(path, sizeof(path), "/key-%d", i % 50);
@@ -280,8 +280,8 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
 /* ---- members with different limits ---- */
 
 /*
- * Members must replicate an entry that another member accepted, even if it exceeds their own
- * request size limit.
+ * A member must replicate any entry that another member accepted, even an entry that exceeds its
+ * own request size limit.
  */
 Test(membership, members_follow_one_that_accepts_larger_requests)
 {

@@ -13,8 +13,8 @@ enum {
     SLEEPS = 3,
     SLEEP_MS = 2500, /* Longer than both an election and the supervisor's liveness deadline. */
     /*
-     * The leader checks its quorum once per election timeout, so the second check after the
-     * partition fails.
+     * Time limit for a partitioned leader to step down. The leader checks its quorum once per
+     * election timeout, and the second check after the partition fails.
      */
     STEP_DOWN_MS = 3 * ELECTION_TIMEOUT_MS
 };

@@ -79,8 +79,8 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 }
 
 /*
- * The checkpoint written at shutdown is valid for only one startup, because it lacks all later
- * writes.
+ * Only the first startup after a shutdown can use the checkpoint that the shutdown wrote. For any
+ * later startup, the checkpoint would lack the writes made in between.
  */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
@@ -458,8 +458,8 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
 }
 
 /*
- * Without its log, a node looks like a new node, but the identity file records that the data
- * directory has been used before.
+ * A node that has lost its Raft log looks like a new node. Startup must still fail, because the
+ * identity file records that the data directory has been used before.
  */
 Test(recovery_by_default, missing_log_directory_fails_startup)
 {

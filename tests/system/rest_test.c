@@ -210,7 +210,10 @@ Test(rest, malformed_conditions_are_rejected)
     for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
         int status = send_with("PUT", "/k", "1", headers[i]);
 
-        /* 412 is also correct, because an ETag that this server never issued cannot match. */
+        /*
+         * Status 412 is as correct as 400, because an ETag that this server never issued cannot
+         * match.
+         */
         cr_assert(status == 400 || status == 412, "%s: %d", headers[i], status);
         assert_error_body(status);
     }
@@ -384,7 +387,10 @@ Test(rest, wrong_list_parameters_are_rejected)
         char path[128];
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
-        /* The server may accept a duplicate "prefix", or clamp a limit that is too large. */
+        /*
+         * For two kinds of query, 200 is acceptable too: the server is allowed to accept a
+         * duplicate "prefix" and to clamp a limit that is too large.
+         */
         if (http_get(client, path, &response) != 200) {
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);
             assert_error_body(400);

@@ -107,7 +107,7 @@ Test(rocksdb, missing_library_exits_1_and_is_logged)
     node_finish(&node);
 }
 
-/* A node that does not use RocksDB does not need the library. */
+/* A node that does not use RocksDB does not need the RocksDB library. */
 Test(rocksdb, memory_engine_runs_without_the_library)
 {
     char library[FILES_PATH_BYTES];

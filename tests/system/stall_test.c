@@ -81,9 +81,9 @@ static void make_leader(size_t position)
 }
 
 /*
- * Waits until the supervisor has marked a new node's data directory as in use. That mark is the
- * supervisor's last disk write, and the write would block the supervisor if the disk were already
- * frozen.
+ * Waits until the supervisor has marked a new node's data directory as in use. Writing that mark is
+ * the supervisor's last disk write. If the disk were frozen earlier, that write would block the
+ * supervisor.
  */
 static void wait_marked_in_use(const struct node *node)
 {

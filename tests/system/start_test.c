@@ -161,7 +161,10 @@ Test(start, file_in_place_of_log_dir_exits_1)
     node_finish(&node);
 }
 
-/* File permissions do not stop root from writing, so use /proc if the test runs as root. */
+/*
+ * If the test runs as root, it uses a directory under /proc, because file permissions do not stop
+ * root from writing.
+ */
 Test(start, read_only_data_dir_exits_1)
 {
     const char *read_only = "/proc/metastore";

@@ -346,7 +346,7 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
 
         node_start(&node, NULL);
         end = (struct pollfd){.fd = node.pid_fd, .events = POLLIN};
-        /* A backup makes the supervisor start its threads. */
+        /* Run a backup, so that the supervisor starts its threads. */
         (void)snprintf(line, sizeof(line), "backup %s/backup-%d", node.dir, round);
         admin_command(&node, line, text, sizeof(text));
         while (poll(&end, 1, 0) == 0) {

@@ -136,8 +136,8 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /*
- * From the second round on, the log begins with the entry that the previous restore added to make
- * the revision jump ahead.
+ * Each round restores the data of the previous round. From the second round on, the Raft log
+ * therefore begins with the entry that a restore adds to make the revision jump ahead.
  */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {

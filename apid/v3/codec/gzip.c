@@ -22,7 +22,10 @@ struct output {
     uint8_t *data; /* Owned output buffer. */
     size_t used;
     size_t capacity;
-    /* Maximum capacity, one byte above the output limit so that an overflow can be detected. */
+    /*
+     * Maximum capacity of the output buffer. It is one byte above the output limit, so that excess
+     * output can be detected.
+     */
     size_t max;
 };
 

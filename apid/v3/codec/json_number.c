@@ -10,7 +10,7 @@
 
 struct number {
     bool is_negative;
-    bool is_too_long;   /* The significant digits do not fit into 64 bits. */
+    bool is_too_long;   /* True if the significant digits do not fit into 64 bits. */
     uint64_t magnitude; /* The absolute value is magnitude * 10^exponent. */
     long exponent;
 };

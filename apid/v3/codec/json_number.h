@@ -1,8 +1,8 @@
 /*
  * Parses integers in any JSON notation, such as 5, -7, 1e3 or 2.50e1.
  *
- * The result is exact over the entire 64-bit range, which would not be true of a conversion through
- * double.
+ * The result is exact over the entire 64-bit range. Converting through `double` would lose
+ * precision.
  */
 #ifndef METASTORE_APID_V3_CODEC_JSON_NUMBER_H
 #define METASTORE_APID_V3_CODEC_JSON_NUMBER_H

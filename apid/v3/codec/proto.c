@@ -1,8 +1,8 @@
 /*
  * Protobuf codec that implements https://protobuf.dev/programming-guides/encoding/.
  *
- * Messages are encoded backward, from the end of the buffer. The length of a nested message is then
- * known when its prefix is written, and is not recomputed at every nesting level.
+ * Messages are encoded backward, from the end of the buffer. A nested message is therefore written
+ * before its length prefix, so its length never has to be computed in advance.
  */
 #include "apid/v3/codec/proto.h"
 

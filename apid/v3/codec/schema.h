@@ -53,7 +53,7 @@ struct v3_field {
 
 struct v3_type {
     const char *name;              /* Fully qualified name, including the package. */
-    const struct v3_field *fields; /* Sorted by field number. */
+    const struct v3_field *fields; /* The message's fields, sorted by field number. */
     uint16_t field_count;
     uint16_t struct_bytes;
     const char *one_of; /* Name of the message's oneof, or NULL if it has none. */

@@ -40,8 +40,9 @@ struct v3 {
      * No long-lived call has a deadline earlier than this time. 0 if no such call has a deadline.
      */
     struct ms_instant earliest_deadline;
-    size_t renewals;  /* Number of lease renewals in progress. */
-    bool is_draining; /* Set when apid starts shutting down, so that the streams are ended. */
+    size_t renewals; /* Number of lease renewals in progress. */
+    /* True once apid has started shutting down. Long-lived calls are then ended. */
+    bool is_draining;
     /*
      * Streaming RPCs that still have requests to process, but were paused so that other RPCs can
      * run.

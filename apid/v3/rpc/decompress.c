@@ -5,8 +5,8 @@
 #include "apid/v3/codec/gzip.h"
 
 /*
- * Once an event loop iteration has decompressed this many bytes, it decompresses no further
- * messages. This amount takes about 20 ms.
+ * Limit on the bytes decompressed per event loop iteration. Once the limit is reached, further
+ * messages wait for a later iteration. Decompressing this amount takes about 20 ms.
  */
 #define ITERATION_BYTES_MAX ((size_t)8 << 20)
 /* Limit on the total decompressed size of all requests in progress. */

@@ -13,14 +13,14 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
- * Returns true if this event loop iteration may decompress another message. Otherwise queues `rpc`
- * for a later iteration and returns false.
+ * Returns true if this event loop iteration has not reached its decompression limit. Otherwise
+ * queues `rpc` for a later iteration and returns false.
  */
 bool decompress_may_begin(struct rpc *rpc);
 
 /*
- * Replaces *message with its decompressed contents, which may be at most max_bytes long and stay
- * valid until decompress_release(). Returns V3_ERROR_NONE, or the error to send to the client.
+ * Replaces *message with its decompressed contents, which are limited to max_bytes. The contents
+ * stay valid until decompress_release(). Returns V3_ERROR_NONE, or the error to send to the client.
  */
 enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_span *message);
 

@@ -16,7 +16,10 @@ bool reply_is_grpc(const struct reply *reply)
 
 /* ---- messages ---------------------------------------------------------------------------- */
 
-/* Text that surrounds a JSON message. gRPC messages have a binary prefix instead. */
+/*
+ * Text that the JSON gateway writes before and after a message. A gRPC message has a binary prefix
+ * instead.
+ */
 struct envelope {
     const char *prefix;
     const char *suffix;

@@ -9,8 +9,8 @@
 #include "common/be.h"
 
 /*
- * Arena limit for decoding a request. The extra space is needed because a list of empty messages
- * decodes to many times its encoded size.
+ * Limit on the arena memory for decoding a request. The limit exceeds the body size, because a list
+ * of empty messages decodes to many times its encoded size.
  */
 #define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
 /* Arena limit for building a response, which needs one struct per key. */
@@ -73,8 +73,9 @@ static void serve(struct rpc *rpc)
 }
 
 /*
- * Returns true if the request exceeds the size limit. The limit applies to the request's size in
- * protobuf, because a JSON request is larger than the log entry that it produces.
+ * Returns true if the request exceeds the size limit. The size is always measured in the protobuf
+ * encoding, because the JSON text of a request is larger than the Raft log entry that the request
+ * produces.
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
@@ -209,7 +210,10 @@ void rpc_process_requests(struct rpc *rpc)
     struct rpc_frame frame = {.rpc = rpc, .outer = v3->frames};
 
     if (rpc_frame_of(rpc) != NULL) {
-        /* An outer invocation of this function is already processing the call's requests. */
+        /*
+         * This call is recursive: the outer invocation of this function is already processing the
+         * RPC's requests.
+         */
         return;
     }
     v3->frames = &frame;
@@ -299,7 +303,9 @@ static bool add_to_inbox(struct rpc *rpc, const uint8_t *data, size_t len_bytes)
     }
     memcpy(inbox + waiting_bytes, data, len_bytes);
     if (rpc->is_busy && rpc->request_buffer == NULL) {
-        /* Keep the old inbox buffer, because the request in progress may point into it. */
+        /*
+         * Keep the old inbox buffer, because the request in progress might point into that buffer.
+         */
         rpc->request_buffer = rpc->inbox;
     } else {
         free(rpc->inbox);
@@ -343,8 +349,8 @@ static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
     /*
-     * Read is_busy now, because the rpc->on_sent callback may end the RPC and free it. That can
-     * happen only while a request is in progress.
+     * Read is_busy before calling rpc->on_sent. If a request is in progress, that callback can end
+     * the RPC and free it.
      */
     const bool was_busy = rpc->is_busy;
 
@@ -386,8 +392,8 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
         streams_add(rpc, input->timeout_ms);
         if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
             /*
-             * There is no leader. Reject the stream now rather than on its first request, which may
-             * never arrive.
+             * There is no leader. Reject the stream now instead of waiting for its first request,
+             * which might never arrive.
              */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else if (!streams_end_for_outage(rpc)) {

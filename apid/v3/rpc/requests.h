@@ -3,7 +3,7 @@
  * handler.
  *
  * A call's requests are processed one at a time. HTTP/2 flow control slows down a client that sends
- * faster than the handler completes them.
+ * requests faster than the handler completes them.
  */
 #ifndef METASTORE_APID_V3_RPC_REQUESTS_H
 #define METASTORE_APID_V3_RPC_REQUESTS_H

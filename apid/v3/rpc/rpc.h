@@ -53,10 +53,10 @@ struct rpc {
     /* Called when the current request completes or the call ends. */
     void (*on_request_end)(struct rpc *rpc);
     void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
-    bool stays_open; /* The stream stays open after the client's last request. */
+    bool stays_open; /* If true, the stream stays open after the client's last request. */
     /*
-     * True if the service is waiting for a store call that it started itself, which is not recorded
-     * in pending_call.
+     * True if the service is waiting for a store call that it started directly. Such a store call
+     * is not recorded in pending_call.
      */
     bool awaits_store;
     struct v3_response_header header;
@@ -70,23 +70,26 @@ struct rpc {
     rpc_handler *handler;    /* NULL if the method is known but not implemented. */
     struct v3_span requests; /* Encoded requests that have not been processed yet. */
     /*
-     * Owned buffer that holds the unprocessed requests (the `requests` field) of a long-lived call.
+     * Owned buffer that holds the unprocessed requests of a long-lived call. The `requests` field
+     * points into this buffer.
      */
     uint8_t *inbox;
     /*
      * Owned buffer that holds the current request, if that request is not in the `inbox` buffer.
-     * This is either a former `inbox` buffer or a decompressed message.
+     * The buffer is either a former `inbox` buffer or a decompressed message.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
     size_t decompressed_bytes;
-    struct ms_queue_node stream;          /* Link in v3->streams, for a long-lived call. */
-    struct ms_queue_node decompress_wait; /* Link in v3->decompress_waiters. */
-    struct ms_queue_node yielded;         /* Link in v3->yielded. */
-    bool is_last;                         /* The client has finished sending requests. */
-    bool has_processed;                   /* At least one request has been processed. */
-    bool has_sent;                        /* Part of the response has been sent. */
-    bool is_busy;                         /* A request is in progress. */
+    struct ms_queue_node stream; /* Node in v3->streams, the queue of long-lived calls. */
+    /* Node in v3->decompress_waiters, the queue of RPCs that wait to decompress a request. */
+    struct ms_queue_node decompress_wait;
+    /* Node in v3->yielded, the queue of RPCs that were paused so that other RPCs can run. */
+    struct ms_queue_node yielded;
+    bool is_last;             /* The client has finished sending requests. */
+    bool has_processed;       /* At least one request has been processed. */
+    bool has_sent;            /* Part of the response has been sent. */
+    bool is_busy;             /* A request is in progress. */
     bool has_client_deadline; /* The client's timeout is shorter than the node's request timeout. */
     /*
      * True if a long-lived call was started with the metadata `hasleader: true`; see
@@ -123,8 +126,8 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /*
- * Runs the `next` callback once this member has applied every entry that is committed at the time
- * of this call. The function waits by performing a linearizable read, which overwrites rpc->op.
+ * Runs the `next` callback once this member has applied every entry that was committed when this
+ * function was called. The wait is implemented as a linearizable read, which overwrites rpc->op.
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
@@ -160,7 +163,7 @@ void rpc_send(struct rpc *rpc, const void *response);
 /*
  * Returns true if the client sent the metadata `hasleader: true`. When the member has no leader,
  * for example during a partition, such a client wants an error instead of waiting or continuing to
- * stream. requests.c and streams.c enforce this for all calls.
+ * stream. requests.c and streams.c send that error, so services do not have to.
  */
 bool rpc_requires_leader(const struct rpc *rpc);
 
@@ -181,11 +184,11 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 /* ---- for requests.c only ---- */
 
 /*
- * Marks that rpc_process_requests() is running for an RPC. The struct is on that function's stack,
- * and lets the function avoid recursion and detect that the RPC has ended.
+ * Records that rpc_process_requests() is running for an RPC. The struct is on that function's
+ * stack. The function uses the struct to avoid recursion and to detect that the RPC has ended.
  */
 struct rpc_frame {
-    struct rpc *rpc; /* Set to NULL when the call ends. */
+    struct rpc *rpc; /* The RPC being processed. Set to NULL when the RPC ends. */
     struct rpc_frame *outer;
 };
 

@@ -101,8 +101,8 @@ static void respond_with_members(struct rpc *rpc, const struct store_result *res
 }
 
 /*
- * Handles MemberList. A node that is still starting has an empty member list, so such a node
- * completes a linearizable read before responding.
+ * Handles MemberList. A node that is still starting has an empty member list. Such a node first
+ * waits for a linearizable read, so that it knows the membership.
  */
 void v3_cluster_list(struct rpc *rpc)
 {
@@ -195,7 +195,8 @@ static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_s
 
 /*
  * Adds a member. Its ID is the highest existing ID plus one, which matches the new member's
- * position in --cluster. If two members are added concurrently, the leader rejects the second.
+ * position in --cluster. If two members are added concurrently, the leader rejects the second
+ * addition.
  */
 static void add_member(struct rpc *rpc, const struct store_result *result)
 {

@@ -9,8 +9,8 @@
 /* ---- Proclaim and Resign ---- */
 
 /*
- * Executes `op` on the key of the election's leader, but only if that key still has the create
- * revision that it had when it won the election.
+ * Executes `op` on the key of the election's leader, provided that the key's create revision has
+ * not changed since the leader won the election.
  */
 static void execute_as_leader(struct rpc *rpc, const struct v3_leader_key *leader,
                               const struct ms_op *op, rpc_next *next)

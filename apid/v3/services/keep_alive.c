@@ -1,8 +1,9 @@
 /*
  * The LeaseKeepAlive stream, through which a client renews its leases.
  *
- * Each renewal is a log entry, and a client uses one stream for all its leases. Renewals are
- * therefore pipelined, so that they share an fsync. Responses are sent in request order.
+ * Each renewal is a log entry, and a client uses one stream for all its leases. To avoid one fsync
+ * per lease, the renewals of a stream are proposed without waiting for earlier results. Responses
+ * are sent in request order.
  */
 #include <stdlib.h>
 
@@ -19,7 +20,10 @@
 struct keepalive_stream {
     struct rpc *rpc;
     struct ms_queue renewals; /* Renewals whose response has not been sent, oldest first. */
-    /* Set during store_propose(), which may invoke the callback before it returns. */
+    /*
+     * True while store_propose() is running. That function can invoke the completion callback
+     * before it returns.
+     */
     bool is_proposing;
     /*
      * True if the stream's current request has not been completed yet, so its next request must

@@ -12,7 +12,7 @@
 
 struct candidate {
     struct wait_queue queue;
-    /* A Lock request is stored as a Campaign request without a value. */
+    /* The client's request. A Lock request is stored as a Campaign request without a value. */
     struct v3_campaign_request request;
     struct ticket *ticket;           /* NULL until the candidate has a lease. */
     struct ticket_position position; /* The result of the last ticket_write(). */

@@ -164,8 +164,8 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 }
 
 /*
- * Handles the Status method, which normally needs no leader. However, a node that is still starting
- * has no member ID yet, so such a node completes a linearizable read before responding.
+ * Handles the Status method, which normally needs no leader. A node that is still starting has no
+ * member ID yet. Such a node first waits for a linearizable read, so that it can report its ID.
  */
 void v3_maintenance_status(struct rpc *rpc)
 {
@@ -178,7 +178,10 @@ void v3_maintenance_status(struct rpc *rpc)
 
 /* ---- hashes ------------------------------------------------------------------------------ */
 
-/* Keys are hashed in pages with these limits, so that other requests can run in between. */
+/*
+ * Size limits for one page of keys to hash. Keys are hashed one page at a time, so that other
+ * requests can run between pages.
+ */
 #define HASH_PAGE_BYTES ((size_t)2 << 20)
 #define HASH_PAGE_KEYS  32768
 

@@ -16,9 +16,9 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Returns the upper revision bound for a Range filter such as max_mod_revision, where a value of 0
- * means no limit. A negative value must match no key, so in that case the function sets the lower
- * bound *lower to UINT64_MAX.
+ * Returns the upper revision bound for a Range filter such as max_mod_revision. A filter value of 0
+ * means no limit. For a negative value, the function sets the lower bound *lower to UINT64_MAX, so
+ * that no key matches.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {
@@ -81,8 +81,8 @@ void v3_delete_operation(const struct v3_delete_range_request *request, struct m
 }
 
 /*
- * Returns the numeric operand of a comparison. Returns 0 if the oneof case that the client set is
- * not the case given in `wanted`.
+ * Returns the numeric operand of a comparison, or 0 if the client set a oneof case other than
+ * `wanted`.
  */
 static uint64_t operand_of(const struct v3_compare *compare, enum v3_which wanted)
 {

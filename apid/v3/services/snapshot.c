@@ -12,7 +12,8 @@
 
 struct download {
     EVP_MD_CTX *digest; /* Owned SHA-256 context. */
-    bool is_complete;   /* All data has been sent, and only the digest remains. */
+    /* True once all snapshot data has been sent, and only the SHA-256 digest remains to be sent. */
+    bool is_complete;
 };
 
 static void end_download(struct rpc *rpc)

@@ -7,7 +7,8 @@
  * only shared state.
  *
  * An RPC reads the queue and then watches it from the revision of that read. The RPC reads the
- * queue again after a relevant event, or when the watch's revision has been compacted.
+ * queue again after a relevant event, or when compaction has removed a revision that the watch
+ * needs.
  */
 #ifndef METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H
 #define METASTORE_APID_V3_SERVICES_WAIT_QUEUE_H

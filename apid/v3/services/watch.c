@@ -129,8 +129,8 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 
 /*
  * Returns true for etcd's Go client, which is identified by its client-api-version header. etcd
- * sends historical events in one large message, and Go programs may rely on that. Other clients
- * reject messages of several megabytes, so they receive smaller batches.
+ * sends historical events in one large message, and Go programs might rely on that behavior. Other
+ * clients reject messages of several megabytes, so they receive smaller batches.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {

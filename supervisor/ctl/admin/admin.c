@@ -130,8 +130,8 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
         rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
         /*
-         * The node closed the connection before the command was sent, and may have sent an error
-         * message that explains why.
+         * The node closed the connection before the command was sent. The node may have sent an
+         * error message that explains why.
          */
         if (print_response(in, &why) == MS_EPERM) {
             *err = why;

@@ -1,9 +1,9 @@
 /*
  * The command `metastorectl check`.
  *
- * Finds the node directories, locks them so that no node can start during the check, and prints the
- * findings of the offline helper, the child process that reads the storage files (see offline.h).
- * Nothing is modified.
+ * The command finds the node directories and locks them, so that no node can start during the
+ * check. A child process, the offline helper, then reads the storage files (see offline.h), and the
+ * command prints its findings. Nothing is modified.
  */
 #include <dirent.h>
 #include <errno.h>

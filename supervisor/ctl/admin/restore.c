@@ -146,8 +146,8 @@ static int check_empty(const char *node_dir, struct ms_err *err)
 }
 
 /*
- * Determines the owner of the restored files. That is the owner of the node's directory (DIR/N) if
- * it exists, and otherwise the owner of its nearest existing ancestor.
+ * Determines the owner of the restored files. The files get the owner of the node's directory,
+ * DIR/N. If that directory does not exist, they get the owner of its nearest existing ancestor.
  */
 static int find_owner(struct restore *restore, struct ms_err *err)
 {
@@ -162,8 +162,8 @@ static int find_owner(struct restore *restore, struct ms_err *err)
 }
 
 /*
- * Derives the parent directory (DIR) and the temporary directory (DIR/.N.restore) from the node's
- * directory (DIR/N, where N is the member id).
+ * Derives two paths from the node's directory DIR/N, where N is the member id: the parent directory
+ * DIR and the temporary directory DIR/.N.restore.
  */
 static int name_directories(struct restore *restore, struct ms_err *err)
 {
@@ -252,8 +252,8 @@ static void warn_if_clock_behind(const struct source *source)
 }
 
 /*
- * Selects the source to restore from (a backup file or a data directory), and verifies all its
- * contents before anything is created.
+ * Selects the backup file or data directory to restore from, and verifies all its contents before
+ * anything is created.
  */
 static int open_source(struct restore *restore, struct ms_err *err)
 {

@@ -58,7 +58,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     return rc;
 }
 
-/* Opens one restore source (a backup file or a data directory) and verifies all of its contents. */
+/* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
 static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
                        struct ms_err *err)
 {

@@ -26,8 +26,8 @@ struct syntax {
     const char *usage;
     uint64_t options;
     /*
-     * True if the arguments after "--" are a program to run. If false, those arguments are ordinary
-     * operands of the command.
+     * True if the arguments after "--" specify a program to run. If false, those arguments are
+     * ordinary operands of the command.
      */
     bool takes_program;
 };

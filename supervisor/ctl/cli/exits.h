@@ -7,8 +7,9 @@
 #include "common/err.h"
 
 /*
- * Each row is X(exit status, status code, description). A data command (one that uses the etcd API)
- * exits with the given exit status when it returns that status code.
+ * Each row is X(exit status, status code, description). The rows apply to data commands, which are
+ * the commands that use the etcd API. A data command that returns a row's status code exits with
+ * that row's exit status.
  */
 #define EXIT_LIST(X)                                                                   \
     X(0, MS_OK, "success")                                                             \

@@ -14,8 +14,8 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * Timeout per endpoint in the first round of attempts, in which each endpoint is tried once. This
- * timeout is used only if there are several endpoints, and it doubles with each round.
+ * Timeout per endpoint in the first round of attempts. A round tries each endpoint once, and the
+ * timeout doubles with each round. The timeout applies only if there are several endpoints.
  */
 #define FIRST_ATTEMPT_MS 1000
 

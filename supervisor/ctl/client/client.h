@@ -5,8 +5,8 @@
  * starts at the endpoint that was used last.
  *
  * A write is retried only if it certainly was not applied. To make unknown outcomes rare, a write
- * is sent only to a node that has served a linearizable read. A hung or partitioned node is thus
- * skipped before the write is sent.
+ * is sent only to a node that has served a linearizable read. A hung or partitioned node cannot
+ * serve that read, so it is skipped before the write is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H

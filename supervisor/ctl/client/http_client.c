@@ -16,7 +16,7 @@ struct http_client {
     struct curl_slist *headers;
     bool is_stream;
     bool was_sent;
-    /* True if the current request or any earlier request has received response data. */
+    /* True if response data has arrived for the current request or for any earlier request. */
     bool got_response;
     bool is_done;
     CURLcode result; /* libcurl's result for the request. Valid once is_done is true. */
@@ -40,7 +40,7 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 /*
  * libcurl calls this function just before sending a request. If a reused connection breaks before
  * the response arrives, libcurl resends the request on a new connection, although the server may
- * have applied the request. This callback aborts that second attempt.
+ * already have applied the request. This callback aborts such a resend.
  */
 static int on_connected(void *ctx, char *address, char *own_address, int port, int own_port)
 {
@@ -214,8 +214,8 @@ int http_client_receive(struct http_client *http, struct ms_instant until, int i
             return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for a response");
         }
         /*
-         * Poll once more after the deadline, because this process may have been delayed while the
-         * response arrived in time.
+         * Poll once more after the deadline. The response may have arrived in time even though this
+         * process was delayed and did not notice it.
          */
         is_late = now.ns >= until.ns;
         rc = advance(http, is_late ? 0 : ms_clock_elapsed_ms(now, until) + 1, interrupt_fd, err);

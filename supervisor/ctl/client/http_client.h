@@ -1,9 +1,9 @@
 /*
  * HTTP(S) client that sends one POST request at a time over persistent connections.
  *
- * A request is sent at most once, and http_client_was_sent() reports whether it may have been sent.
- * I/O happens only inside http_client_receive(), so a slow caller applies backpressure to the
- * server and no queue builds up.
+ * A request is sent at most once, and http_client_was_sent() reports whether the server could have
+ * received it. I/O happens only inside http_client_receive(), so a slow caller applies backpressure
+ * to the server and no queue builds up.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_HTTP_CLIENT_H

@@ -98,8 +98,8 @@ json_t *message_prefix(struct bytes prefix)
         return NULL;
     }
     /*
-     * The range end is the prefix with its last byte incremented. A prefix of only 0xff bytes has
-     * no upper bound.
+     * The range end is the prefix with its last byte incremented. If the prefix consists only of
+     * 0xff bytes, the range has no upper bound.
      */
     memcpy(end, prefix.data, prefix.len_bytes);
     while (end_bytes > 0 && ++((uint8_t *)end)[end_bytes - 1] == 0) {

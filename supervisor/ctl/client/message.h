@@ -41,8 +41,8 @@ json_t *message_put(struct bytes key, struct bytes value, uint64_t lease);
 json_t *message_compare_revision(struct bytes key, uint64_t revision);
 
 /*
- * Parses a response or one message of a stream. On MS_OK, the caller owns *out. A server error is
- * mapped as follows:
+ * Parses a response or one message of a stream. On MS_OK, the caller owns *out. Server errors are
+ * mapped to these statuses:
  *
  *   MS_EDROPPED      Not applied. Safe to retry on any node.
  *   MS_EUNAVAILABLE  The node is unavailable or the response is invalid. Outcome unknown.
@@ -73,8 +73,8 @@ bool message_is(const json_t *object, const char *name);
 uint64_t message_revision(const json_t *response);
 
 /*
- * Returns the result of the transaction operation at the given position, as a borrowed reference.
- * Returns NULL if that position holds no result of the requested kind.
+ * Returns the result of the operation at index `position` in a transaction's list of operations, as
+ * a borrowed reference. Returns NULL if there is no result of the requested kind at that index.
  */
 const json_t *message_txn_result(const json_t *response, size_t position, const char *kind);
 

@@ -107,8 +107,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
         return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
     /*
-     * Only the holder of the mutex must stop retrying before its lease expires. A client that is
-     * still waiting for the mutex may use the full request timeout.
+     * The holder of the mutex must stop retrying requests before its lease expires. A client that
+     * is still waiting for the mutex has no such limit, and can use the full request timeout.
      */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);

@@ -1,7 +1,6 @@
 /*
  * Distributed mutex for `lock` and `elect`. It uses the same protocol as etcd's
- * clientv3/concurrency package, so the same mutex works between metastorectl and other etcd
- * clients.
+ * clientv3/concurrency package, so metastorectl and other etcd clients can share a mutex.
  *
  * Each contender creates the key NAME/<lease id in hex>. The contender with the oldest key holds
  * the mutex. A waiter watches only the key just before its own, so a release wakes one waiter. The
@@ -59,8 +58,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
 int client_mutex_release(struct client_mutex *mutex, struct ms_err *err);
 
 /*
- * Reads the key of the mutex's current holder into *page, the result of a range request. *page has
- * no records if there is no holder.
+ * Reads the key of the mutex's current holder with a range request, and stores the result in *page.
+ * *page has no records if there is no holder.
  */
 int client_mutex_read_holder(struct client *client, const char *prefix, struct page *page,
                              struct ms_err *err);

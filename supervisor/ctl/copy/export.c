@@ -29,8 +29,8 @@ static int export_record(struct command_context *ctx, const struct record *recor
     line = record_to_json(record, true);
     if (record->lease != 0) {
         /*
-         * If the lease has expired since the revision that is being exported, write the smallest
-         * valid TTL (1 second).
+         * The lease may have expired after the revision that is being exported. In that case, write
+         * the smallest valid TTL, which is 1 second.
          */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }

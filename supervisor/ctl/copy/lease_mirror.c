@@ -6,8 +6,8 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * TTL used if the lease has already expired in the source store. The source's watch will soon
- * report the deletion of the lease's keys.
+ * TTL to grant in the target store if the lease has already expired in the source store. The watch
+ * on the source store will soon report the deletion of the lease's keys.
  */
 #define EXPIRED_TTL_S 30
 

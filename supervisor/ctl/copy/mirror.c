@@ -6,8 +6,8 @@
  *   follow  Applies the source's later changes. Prints "equal" whenever it has caught up.
  *   verify  After a stop signal, scans both stores again and compares them without writing.
  *
- * If a write has an unknown outcome, or the source has compacted changes that are still needed, the
- * command returns to the copy phase. That phase assumes nothing about the target.
+ * The command returns to the copy phase if a write has an unknown outcome, or if changes that are
+ * still needed have been compacted in the source. That phase assumes nothing about the target.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@
  */
 #define QUIET_MS 200
 
-/* Maximum number of consecutive times that the copy phase may start without completing. */
+/* Maximum number of consecutive attempts at the copy phase that end before the copy is complete. */
 #define COPIES_MAX 5
 
 #define DIFFERENCES_NAMED_MAX 10
@@ -53,7 +53,11 @@ struct mirror {
     uint64_t revision;
     uint64_t keys; /* Number of keys in the source store when they were last counted. */
     uint64_t differences;
-    bool is_equal; /* True if "equal" was printed and nothing has changed since. */
+    /*
+     * True if the command has printed "equal" to report that the two stores match, and nothing has
+     * changed since.
+     */
+    bool is_equal;
 };
 
 static int report(struct mirror *mirror, const char *state, struct ms_err *err)
@@ -229,10 +233,11 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 
 /*
  * Prints "equal" if the target store has caught up with the source store. An idle watch does not
- * prove that the target has caught up. Comparing revisions does not work because the source's
- * revision also advances for keys outside the prefix. Two checks are used instead. If the source
- * has no key newer than mirror->revision, no put is outstanding. If both stores also have the same
- * number of keys, no delete is outstanding.
+ * prove that. Comparing revisions does not work either, because the source's revision also advances
+ * for keys outside the prefix.
+ *
+ * Two checks are used instead. If the source has no key newer than mirror->revision, all puts have
+ * been copied. If both stores also have the same number of keys, all deletes have been copied.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {

@@ -45,7 +45,7 @@ void output_fields(struct output *output, json_t *fields);
 /* Prints the value of a key. The raw format prints only the value's bytes. */
 void output_value(struct output *output, const struct record *record);
 
-/* Widens the table's key column to fit these rows. */
+/* Widens the table's key column to fit the keys in `rows`. */
 void output_fit(struct output *output, const struct records *rows);
 
 /* Prints one row of a key listing. The raw format prints the key and a newline. */

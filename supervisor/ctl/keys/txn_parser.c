@@ -24,11 +24,11 @@ struct keyword {
     const char *token;
     const char *name;
     /*
-     * If the keyword names what a condition compares (such as value or version), the name of the
-     * JSON member that holds the operand.
+     * For a keyword that names a compared property, such as value or version, this is the name of
+     * the JSON member that holds the operand.
      */
     const char *operand;
-    /* If the keyword names an operation, true if that operation applies to a key prefix. */
+    /* True if the keyword names an operation that applies to a key prefix. */
     bool is_prefix;
 };
 

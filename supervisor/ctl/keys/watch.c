@@ -85,9 +85,9 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * State of the `history` command. A watch from the oldest revision returns all changes, including
- * deletions. If history has been compacted, the version that was current at the compaction revision
- * can only be fetched with a read.
+ * State of the `history` command. The command watches the key from the oldest revision to get all
+ * changes, including deletions. If the history has been compacted, the watch misses the version
+ * that was current at the compaction revision. A separate read fetches that version.
  */
 struct history {
     struct command_context *ctx;
@@ -114,7 +114,10 @@ static int show_oldest(struct history *history, struct ms_err *err)
 
     show(history, &page.records);
     records_fini(&page.records);
-    /* Ignore MS_ECOMPACTED, because the watch will report the compaction revision. */
+    /*
+     * Ignore MS_ECOMPACTED, because the watch that follows this read will report the compaction
+     * revision.
+     */
     return rc == MS_ECOMPACTED ? MS_OK : rc;
 }
 

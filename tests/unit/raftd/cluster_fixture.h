@@ -319,7 +319,9 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
 
 /* ---- time ---- */
 
-/* Returns how many messages the node's storaged may handle before the injected fault. */
+/*
+ * Returns how many more messages the node's storaged can handle before the injected fault occurs.
+ */
 static inline unsigned cluster_limit(const struct cluster *cluster, node_id id)
 {
     return cluster->fault_countdown[id] > 0 ? cluster->fault_countdown[id] : 1000;
@@ -462,7 +464,7 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     world = cluster_add_world(cluster, id);
     world->config.join = 1;
     /*
-     * Give the node a data id (the identifier of its data directory) that differs from that of any
+     * Give the node a new data directory id, which differs from the data directory id of any
      * earlier member with this node id.
      */
     world->data_dirs_lost = 1;

@@ -46,8 +46,8 @@ static void kill_store(struct world *world)
     ms_link_fini(&world->store.log);
     ms_link_fini(&world->store.apply);
     /*
-     * A state machine that is rebuilt from the log may have any applied index that is durable and
-     * known to be committed.
+     * Sometimes simulate a state machine that was rebuilt from the log. Its applied index can be
+     * any index that is both durable and known to be committed.
      */
     if (choose(3) == 0) {
         raft_index commit = ms_status_page_commit(world->page);

@@ -227,8 +227,9 @@ static void drain_api(struct world *world)
 }
 
 /*
- * A node's commit index never exceeds the end of its own log, so that index cannot show how far the
- * node lags behind the leader.
+ * A restarted node must learn the index that it has to catch up to. The node's own commit index
+ * cannot show how far it lags behind the leader, because that index never exceeds the end of the
+ * node's log.
  */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
@@ -367,8 +368,8 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 }
 
 /*
- * The read gets a response even though the number of unapplied entries exceeds the limit at which
- * raftd applies backpressure.
+ * A read on a node with a full disk must get a response, even if so many entries are unapplied that
+ * raftd is using backpressure.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
@@ -560,7 +561,7 @@ Test(node_cluster, leader_reads_uncached_entries_from_log)
         (void)cluster_propose(cluster, 1);
     }
     cluster_settle(cluster);
-    /* A restarted raftd has no applied entries in memory. */
+    /* Restart raftd, so that it no longer has the applied entries in memory. */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     (void)cluster_await_leader(cluster);

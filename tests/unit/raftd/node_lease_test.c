@@ -149,9 +149,9 @@ Test(node_lease, restarted_follower_honors_guarantee)
 }
 
 /*
- * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. The rejection
- * moves node 2 to a later term, in which its Raft core no longer ignores vote requests to protect
- * the leader's lease.
+ * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. Normally, node
+ * 2's Raft core ignores vote requests in order to protect the leader's lease. The rejection moves
+ * node 2 to a later term, which ends that protection.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {

@@ -197,8 +197,9 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * A node that replaces an initial member has only the first log entry. That entry lists the
- * replaced member, which had the same id, as the sole voter. The node must not elect itself.
+ * A node has replaced an initial member and so far has only the first log entry. That entry lists
+ * the replaced member as the sole voter. The node has the same id as that member, but must not
+ * elect itself.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {

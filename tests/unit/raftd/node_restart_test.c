@@ -4,8 +4,8 @@
 #include "tests/unit/raftd/node_fixture.h"
 
 /*
- * A rebuild of the state machine stops at a membership change that has no configuration record in
- * the log. Even a change without any effect therefore needs such a record.
+ * A rebuild of the state machine stops at any membership change that has no configuration record in
+ * the log. Every membership change therefore needs such a record, even a change that has no effect.
  */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
@@ -135,7 +135,8 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 
 /*
  * When storaged rebuilds its state machine, it replays its log up to the commit index on the status
- * page. It may therefore apply entries that raftd has not yet sent to it in APPLY_ENTRIES.
+ * page. storaged can therefore be ahead of the entries that raftd has sent in APPLY_ENTRIES
+ * messages.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {

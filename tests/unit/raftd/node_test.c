@@ -150,7 +150,10 @@ Test(node, waiting_proposals_are_batched_into_one_record)
     world_destroy(world);
 }
 
-/* An fsync for every commit index change would double the number of disk writes. */
+/*
+ * A new commit index is written together with the next log record. A separate fsync for every
+ * commit index change would double the number of disk writes.
+ */
 Test(node, commit_index_is_written_with_next_record)
 {
     struct world *world = world_create_leader();

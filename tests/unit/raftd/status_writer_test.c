@@ -84,8 +84,9 @@ Test(status_writer, follower_publishes_only_locally_durable_commit)
 }
 
 /*
- * A recently removed member may have acknowledged writes that the remaining sole voter has not
- * applied yet.
+ * The status page reports a node as the sole voter only after the node has applied that membership.
+ * Until then, a recently removed member might have acknowledged writes that this node has not
+ * applied.
  */
 Test(status_writer, sole_voter_requires_applied_membership)
 {

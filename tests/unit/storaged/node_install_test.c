@@ -283,8 +283,8 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
     /*
-     * The operations that the snapshot covers carry this apid's client id, so the apid receives
-     * their results.
+     * The operations that the snapshot covers were sent with this apid's client id, so this apid
+     * receives their results.
      */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;

@@ -373,8 +373,9 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 }
 
 /*
- * Appends a configuration change. If `record` is true, also writes the resulting configuration to
- * the log. If `record` is false, the append instead carries a commit index that covers the change.
+ * Appends a configuration change to the log. If `record` is true, also writes the resulting
+ * configuration to the log. Otherwise, the LOG_APPEND message carries a commit index that covers
+ * the change.
  */
 static void append_change(struct node_fixture *f, bool record)
 {
@@ -510,7 +511,7 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 }
 
 /*
- * The commit index in the status page is ignored unless the page's term equals the term of the last
+ * The commit index in the status page counts only if the page's term equals the term of the last
  * log entry.
  */
 Test(node, a_commit_index_of_another_term_is_not_applied)

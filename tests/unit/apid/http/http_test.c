@@ -95,8 +95,8 @@ Test(http, pipelined_responses_are_in_order)
 }
 
 /*
- * The second request does not fit into the first request's buffer. That buffer must not be moved,
- * because apid still needs it to propose the first request again.
+ * The second request does not fit into the first request's buffer. That buffer must not be moved in
+ * memory, because apid needs it if the first request has to be proposed again.
  */
 Test(http, read_ahead_preserves_the_pending_request)
 {

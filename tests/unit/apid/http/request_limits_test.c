@@ -103,8 +103,8 @@ Test(request_limits, stalled_headers_get_503)
 }
 
 /*
- * If slowly arriving request bodies use more than half of the memory limit, the server rejects just
- * enough of those requests to get back within half of the limit.
+ * Slowly arriving request bodies are allowed to use half of the memory limit. If they use more, the
+ * server rejects just enough of those requests to get back to that share.
  */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {

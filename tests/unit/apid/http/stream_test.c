@@ -391,7 +391,7 @@ static int open_http1(const char *request)
     return fd;
 }
 
-/* This test uses more connections than libh2o can handle in one poll for events. */
+/* This test uses more connections than libh2o can handle each time it polls for events. */
 Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {
@@ -496,8 +496,8 @@ Test(stream, drain_resets_an_incomplete_request)
 }
 
 /*
- * While the client's flow control window is closed, responses cannot be sent, and later requests
- * wait for those responses.
+ * While the client's flow control window is closed, the server cannot send its responses. The
+ * server then delays the client's later requests.
  */
 Test(stream, closed_windows_hold_back_requests)
 {

@@ -98,8 +98,8 @@ Test(patch, invalid_patches_are_rejected)
 }
 
 /*
- * Covers patches that are too large for a single transaction, with sizes up to and just above
- * PATCH_NAMES_MAX.
+ * Covers patches of up to PATCH_NAMES_MAX keys and just above that limit, including patches that
+ * are too large for a single transaction.
  */
 Test(patch, largest_patch_passes_ms_op_check)
 {

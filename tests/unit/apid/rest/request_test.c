@@ -180,8 +180,8 @@ Test(request, listing_takes_limit_and_after)
 }
 
 /*
- * Such parameters are rejected, because ignoring a parameter would silently change the meaning of
- * the request.
+ * Unknown, duplicate and misplaced parameters are rejected, because ignoring a parameter would
+ * silently change the meaning of the request.
  */
 Test(request, unknown_duplicate_and_misplaced_parameters_are_rejected)
 {

@@ -187,8 +187,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * The applied index never decreases in practice. The test lowers it to show that the barrier
-     * does not check the minimum applied index for reads a second time.
+     * Reads must first wait for a minimum applied index, but the read barrier checks that minimum
+     * only until it has been reached once. The test lowers the applied index to show this. In
+     * practice, the applied index never decreases.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -199,7 +200,10 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     cr_assert_not(world.served[3], "a new store must wait for the floor again");
 }
 
-/* A learner may acknowledge a write to its client before the leader has applied it. */
+/*
+ * A learner can acknowledge a write to its client before the leader has applied that write. Reads
+ * on the leader must therefore wait for the commit index, even if the leader is the only voter.
+ */
 Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
 {
     world_start(MS_READ_SAFE);

@@ -81,7 +81,10 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     (void)close(fd);
 }
 
-/* A removed node never learns the outcome of the first copy of a resent proposal. */
+/*
+ * A proposal is resent and then rejected because the node was removed. The request fails at once
+ * with 504, because a removed node never learns the outcome of the proposal's first copy.
+ */
 Test(proposals, removal_of_the_node_fails_the_call_immediately)
 {
     struct ms_command command;

@@ -93,7 +93,8 @@ static void expect_list(struct listing *out)
 }
 
 /*
- * Returns a range result with one key, "/<letter>", for each letter. All keys have the same value.
+ * Returns a range result that has the key "/<letter>" for each letter in `letters`. All keys have
+ * the same value.
  */
 static struct ms_result_writer encode_list(const char *letters, const char *value, unsigned flags)
 {

@@ -245,7 +245,7 @@ static uint64_t expect_read(struct ms_op_tree *tree, uint8_t data[512])
     return read.request;
 }
 
-/* Sends the parts of a long STORE_RESULT that fit in the ring, and lets apid receive them. */
+/* Sends as many parts of a long STORE_RESULT as fit in the IPC ring, and lets apid receive them. */
 static void send_first_parts(uint64_t request, const struct ms_result_writer *body)
 {
     const struct ms_store_result result = {.request = request, .code = MS_RESULT_OK};

@@ -104,8 +104,8 @@ Test(reassembly, new_payload_replaces_an_abandoned_one)
 }
 
 /*
- * If the parts of two payloads alternate in the ring, both payloads must arrive. Neither may cause
- * the other to be discarded.
+ * The parts of two payloads alternate in the ring. Both payloads must arrive, and neither must
+ * cause the other to be discarded.
  */
 Test(reassembly, payloads_of_different_types_are_independent)
 {

@@ -79,8 +79,8 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
 }
 
 /*
- * A flood of proposal rejections from other nodes must not use the queue capacity that is reserved
- * for responses to local requests.
+ * A flood of proposal rejections from other nodes must not use up the queue capacity that is
+ * reserved for responses to local requests.
  */
 Test(api_client, rejections_by_other_nodes_are_bounded)
 {

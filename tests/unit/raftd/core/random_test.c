@@ -61,7 +61,10 @@ static void check_leaders(void)
         cr_assert(leaders[status.term] == 0 || leaders[status.term] == status.id,
                   "two leaders in term %lu", status.term);
         leaders[status.term] = status.id;
-        /* Leader completeness: the leader's log must reach its applied index. */
+        /*
+         * Check leader completeness: the leader's last log index must be at least its applied
+         * index.
+         */
         if (status.term_committed) {
             cr_assert_geq(status.last_index, f.nodes[i].applied);
         }

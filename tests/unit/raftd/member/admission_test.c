@@ -368,8 +368,8 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * The connection of a member that was removed while offline must be rejected. An accepted
- * connection would never be validated again, so the member would wait forever.
+ * A member that was removed while offline must be rejected when it connects. If the connection were
+ * accepted, it would never be validated again, and the member would wait forever.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -512,8 +512,8 @@ Test(admission, first_data_id_is_pinned_until_one_is_registered)
     cr_assert_eq(check_hello_at(&a, &hello, 0), PEERS_REJECTED_DATA);
 
     /*
-     * The data id (data directory identifier) that is remembered for a member survives an unrelated
-     * membership change. The id is forgotten if the member is removed and added again.
+     * A node remembers the data directory id of each member. That id survives an unrelated
+     * membership change, but is forgotten if the member is removed and added again.
      */
     conf = three(&a, false);
     conf.members[1].data_id = data_of(2);

@@ -49,8 +49,8 @@ struct fixture_node {
     unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
     /*
-     * For each peer, the number of hello validations that were the first validation on their
-     * connection.
+     * For each peer, the number of times that its hello message was validated on a new connection.
+     * Repeated validations on the same connection are not counted.
      */
     unsigned validated_new[FIXTURE_IDS];
     struct peers_hello theirs[FIXTURE_IDS];
@@ -88,10 +88,7 @@ static inline void fixture_fill_hello(void *ctx, struct peers_hello *out)
     out->conf_index = node->conf_index;
 }
 
-/*
- * Records a peer's hello message, and returns the decision to accept or reject that the test
- * configured for that peer.
- */
+/* Records a peer's hello message. Accepts or rejects the peer, as configured by the test. */
 static inline enum peers_rejection fixture_validate(void *ctx, const struct peers_hello *theirs,
                                                     char *text, size_t text_bytes)
 {

@@ -60,7 +60,10 @@ Test(snapshot_backoff, new_transfer_cancels_delayed_failure)
     cr_assert_eq(fail_at(&backoff, 2, 300), 0);
 }
 
-/* A transfer that makes progress over an unreliable connection is not delayed. */
+/*
+ * A snapshot transfer that keeps making progress is retried without delay, even if its connection
+ * is unreliable.
+ */
 Test(snapshot_backoff, progress_resets_backoff)
 {
     struct snapshot_backoff backoff = {0};

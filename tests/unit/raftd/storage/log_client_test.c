@@ -308,7 +308,8 @@ Test(log_client, appends_and_confs_share_sequence_numbers)
 }
 
 /*
- * Entries that are about to be overwritten are on disk, but do not count toward the stable index.
+ * The stable index is the highest durable index that no queued write will overwrite. It excludes
+ * entries that are on disk but are about to be overwritten.
  */
 Test(log_client, stable_index_excludes_entries_being_overwritten)
 {

@@ -1,6 +1,6 @@
 /*
- * Tests that the ages reported by the apply_times module never exceed the true ages and are close
- * to them.
+ * Tests the apply_times module, which reports how long ago each log index was applied. A reported
+ * age must be close to the true age and must never exceed it.
  */
 #include "storaged/apply/apply_times.h"
 

@@ -359,7 +359,7 @@ static void run_long_results(struct machine *m)
     machine_reopen(m);
     expect_again(m, &op, 50, &first, body);
     expect_again(m, &read_only, 51, &second, second_body);
-    /* apply_next_result() skips a result if its body (the encoded response data) was not stored. */
+    /* apply_next_result() skips any result whose response data was not stored. */
     cr_assert_eq(apply_next_result(m->apply, CLIENT_ID, 50, &first, NULL), MS_OK);
     cr_assert_eq(first.id.seq, 52);
     fixture_apply(m->engine, m->apply,

@@ -205,8 +205,8 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /*
- * The acknowledgment that an operation carries is capped at the operation's own sequence number, so
- * the operation's outcome is kept.
+ * Each operation carries a sequence number below which the client acknowledges all results. That
+ * number is capped at the operation's own sequence number, so the operation's own outcome is kept.
  */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {

@@ -85,8 +85,8 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
 }
 
 /*
- * A job may own resources that it must release. It must therefore run and see the cancellation,
- * even if it had not started when it was canceled.
+ * A job can own resources that it must release. A canceled job must therefore still run and see the
+ * cancellation, even if the job had not started yet.
  */
 Test(work_thread, fini_cancels_the_job_and_waits)
 {

@@ -31,8 +31,8 @@ struct log_script {
     /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
     raft_index next_snapshot_index;
     /*
-     * First index of the log before log_script_snapshot() runs. That function may raise the first
-     * index to compacted_first.
+     * First index of the log before log_script_snapshot() runs. In some steps, that function raises
+     * the first index to compacted_first.
      */
     raft_index first_index;
     raft_index compacted_first;

@@ -408,8 +408,8 @@ Test(memory, incomplete_and_corrupt_stores_are_rejected)
 }
 
 /*
- * MS_ENOSPC is recoverable, so a call to engine_compact_step() that fails with this error must have
- * no effect.
+ * The caller can recover from MS_ENOSPC. A call to engine_compact_step() that fails with this error
+ * must therefore have no effect.
  */
 Test(memory, aborted_compaction_step_is_repeated)
 {

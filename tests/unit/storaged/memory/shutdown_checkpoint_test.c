@@ -1,6 +1,6 @@
 /*
- * Tests that a shutdown checkpoint (the copy of the memory engine that is saved to disk at
- * shutdown) is either restored exactly or rejected.
+ * Tests that a shutdown checkpoint is either restored exactly or rejected. A shutdown checkpoint is
+ * the copy of the memory engine that is saved to disk at shutdown.
  */
 #include "storaged/memory/shutdown_checkpoint.h"
 

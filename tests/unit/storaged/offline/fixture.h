@@ -199,7 +199,7 @@ static inline int site_restore(struct site *site, uint64_t *cluster_id, struct m
     return rc;
 }
 
-/* Runs the offline check on the node directory. Returns true if it finds no corruption. */
+/* Runs the offline check on the node directory. Returns true if the check finds no corruption. */
 static inline bool site_check(struct site *site, bool was_used)
 {
     const struct check_options options = {

@@ -64,7 +64,10 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
     return MS_OK;
 }
 
-/* Implements rebuild_log.conf. Only every second configuration change has an effect. */
+/*
+ * Implements rebuild_log.conf. In the fake log, only every other configuration change has an
+ * effect.
+ */
 static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *len_bytes)
 {
     struct ms_conf_state conf = {.member_count = 1};

@@ -67,8 +67,8 @@ Test(rebuild, reuses_the_state_of_a_killed_process)
 }
 
 /*
- * A commit index that covers a membership change can reach the disk before the record of the
- * resulting configuration does.
+ * The commit index on disk can already cover a membership change whose resulting configuration has
+ * not been written yet. The log replay must stop at such a change.
  */
 Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {

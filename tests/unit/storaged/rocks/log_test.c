@@ -109,7 +109,10 @@ Test(rocks_log, a_torn_write_is_truncated)
     fixture_remove_dir(path);
 }
 
-/* A power failure can persist a write's sectors in any order, leaving a hole in the last write. */
+/*
+ * After a power failure, any subset of a write's sectors can be on disk, so the last write can have
+ * a hole.
+ */
 Test(rocks_log, a_last_write_with_a_hole_is_truncated)
 {
     char path[FIXTURE_PATH_BYTES];

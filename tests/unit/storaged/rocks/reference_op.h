@@ -12,8 +12,8 @@
 #define REFERENCE_KEYS    200
 #define REFERENCE_LEASES  12
 #define REFERENCE_CLIENTS 3
-#define REFERENCE_KEPT    128 /* Results remembered per client. */
-#define REFERENCE_TOUCHED 512 /* Maximum changes per operation. */
+#define REFERENCE_KEPT    128 /* Number of results that are remembered per client. */
+#define REFERENCE_TOUCHED 512 /* Maximum number of changes per operation. */
 
 struct reference_version {
     uint64_t revision;
@@ -28,7 +28,7 @@ struct reference_key {
     struct fixture_key name;
     size_t count;
     size_t capacity;
-    struct reference_version *versions; /* In ascending order of revision. */
+    struct reference_version *versions; /* The key's versions, in ascending order of revision. */
 };
 
 struct reference_lease {
@@ -65,7 +65,7 @@ struct reference {
     uint64_t compact_revision;
     uint64_t live;
 
-    /* State of the current operation. */
+    /* The following fields hold the state of the current operation. */
     size_t touched_count;
     struct reference_key *touched[REFERENCE_TOUCHED];
     struct ms_result_writer body;

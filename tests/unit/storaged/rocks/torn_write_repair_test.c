@@ -116,8 +116,8 @@ Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 }
 
 /*
- * With ROCKS_TORN_WRITE_MULTIPLE, the repair may truncate several writes, but at most
- * ROCKS_TORN_WRITE_BYTES_MAX bytes.
+ * With ROCKS_TORN_WRITE_MULTIPLE, the repair is allowed to remove several writes from the end of
+ * the file, up to a total of ROCKS_TORN_WRITE_BYTES_MAX bytes.
  */
 Test(rocks_tail, multiple_rule_truncates_everything_after_a_hole)
 {

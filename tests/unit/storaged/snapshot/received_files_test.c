@@ -1,6 +1,6 @@
 /*
- * Tests how received snapshot files are retained, removed, protected from removal (claimed), and
- * renamed to regular snapshot files (adopted).
+ * Tests how received snapshot files are retained and removed. Also tests claiming, which protects a
+ * file from removal, and adopting, which renames it to a regular snapshot file.
  */
 #include <fcntl.h>
 

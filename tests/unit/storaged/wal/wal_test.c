@@ -65,7 +65,10 @@ Test(wal, the_segment_size_can_change_between_opens)
     wal_fixture_fini(&f);
 }
 
-/* Another member may accept larger requests, and this node must still store those entries. */
+/*
+ * Another member might have a higher request size limit. This node must still store the larger
+ * entries that such a member accepts.
+ */
 Test(wal, segments_grow_to_fit_an_oversized_entry)
 {
     static uint8_t data[5 * SEGMENT];

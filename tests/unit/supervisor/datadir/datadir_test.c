@@ -85,10 +85,7 @@ Test(datadir, is_created_with_parents_and_mode_0700)
     make(); /* Opening an existing directory also succeeds. */
 }
 
-/*
- * A recreated data directory gets a new data id (the directory's unique identifier), even at the
- * same path.
- */
+/* A recreated data directory gets a new unique id, even if it has the same path as before. */
 Test(datadir, data_id_is_stable_until_recreated)
 {
     char path[MS_CONFIG_PATH_BYTES + 16];
@@ -272,8 +269,8 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
 }
 
 /*
- * The marker that records that the data directory has been used must persist, so that the loss of
- * the entire log is detected.
+ * The in-use marker records that the data directory has been used. The marker must persist, so that
+ * a loss of the entire Raft log is detected.
  */
 Test(datadir, in_use_marker_persists)
 {

@@ -166,7 +166,7 @@ Test(restart_policy, kill_before_ready_backs_off_without_counting)
         cr_assert_eq(decision.delay_ms, expected[i], "death %zu: %ju", i,
                      (uintmax_t)decision.delay_ms);
     }
-    /* A worker that reaches READY once has its restart backoff reset. */
+    /* Reaching READY a single time resets the worker's restart backoff. */
     cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
     cr_assert_eq(after(&f, DEATH_EXTERNAL, false, 0).delay_ms, 10);
 }
