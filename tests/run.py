@@ -213,10 +213,9 @@ def compatibility_jobs():
 def crash_jobs(build):
     seconds, rocksdb_seconds = setting("CRASH_SECONDS", 20), setting("CRASH_ROCKS_SECONDS", 10)
     crash, cluster = (f"{build}/crash-test", "--seconds"), (f"{build}/cluster-test", "--nodes", 3, "--seconds")
-    jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds)]
-    if WITH_ROCKSDB:
-        jobs += [Step("crash@rocksdb", *crash, rocksdb_seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
-                 Step("cluster@mixed", *cluster, rocksdb_seconds, "--mixed")]
+    jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds),
+            Step("crash@rocksdb", *crash, rocksdb_seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
+            Step("cluster@mixed", *cluster, rocksdb_seconds, "--mixed")]
     jobs.append(Step("upgrade", f"{build}/cluster-test", "--upgrade-from", f"{build}/metastore-v1",
                      *(["--mixed"] if WITH_ROCKSDB else [])))
     for job in jobs:
