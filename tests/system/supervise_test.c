@@ -58,7 +58,7 @@ Test(supervise, kills_from_outside_are_not_counted)
 {
     node_start(&node, "--restart-intensity", "2", NULL);
     for (int round = 0; round < 20; round++) {
-        pid_t old_pid = admin_kill_worker(&node, "apid", round % 2 == 0 ? SIGKILL : SIGTERM);
+        pid_t old_pid = admin_kill_worker(&node, "apid", round % 2 == 0 ? SIGKILL : SIGALRM);
 
         (void)admin_wait_replaced(&node, "apid", old_pid);
         reconnect();
@@ -331,6 +331,7 @@ Test(supervise, second_signal_forces_shutdown)
     (void)admin_kill_worker(&node, "storaged", SIGSTOP);
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, NULL, 0));
+    (void)poll(NULL, 0, 600); /* An earlier signal would count as a duplicate. */
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert_eq(node_wait_exit(&node, 5000), 0);
     node_finish(&node);
@@ -367,5 +368,17 @@ Test(supervise, sigint_is_an_graceful_stop)
     node_start(&node, NULL);
     reconnect();
     assert_stored("/k", "v");
+    node_finish(&node);
+}
+
+/* Container init programs signal the process group, and systemd signals every process. */
+Test(supervise, sigterm_to_every_process_is_a_graceful_stop)
+{
+    node_start(&node, NULL);
+    ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
+    cr_assert_eq(kill(-node.pid, SIGTERM), 0);
+    cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
+    cr_assert_not(node_log_has(&node, "signal 15"));
+    cr_assert_not(node_log_has(&node, "worker died"));
     node_finish(&node);
 }

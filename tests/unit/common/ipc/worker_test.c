@@ -335,6 +335,7 @@ static void check_identity(void)
     expect(ms_log_get_level() == MS_LOG_WARN);
     expect(prctl(PR_GET_NAME, name) == 0 && strcmp(name, "raftd") == 0);
     expect(prctl(PR_GET_PDEATHSIG, &signal_number) == 0 && signal_number == SIGKILL);
+    expect(raise(SIGTERM) == 0);
     expect(raise(SIGINT) == 0 && raise(SIGPIPE) == 0 && raise(SIGHUP) == 0 && raise(SIGTSTP) == 0);
     ms_status_page_write(ms_worker_status_page(seen.worker), &status, false);
     ms_metrics_set(ms_worker_metrics(seen.worker), MS_METRIC_RAFT_TERM, 2);
