@@ -40,23 +40,42 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
     return is_time_based(last_term) ? last_term + TERM_STEP : last_term;
 }
 
+static uint64_t next_long_revision(raft_term term, uint64_t revision)
+{
+    uint64_t next = is_time_based(term) ? term * REVISION_BUMP_LONG_PER_TERM : 0;
+
+    return next > revision ? next : revision + REVISION_BUMP_FALLBACK;
+}
+
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
 {
     uint64_t next = is_time_based(term) ? term * REVISION_BUMP_PER_TERM : 0;
 
-    return next > revision ? next : revision + REVISION_BUMP_FALLBACK;
+    if (revision >= REVISION_BUMP_SHORT_END) {
+        return next_long_revision(term, revision);
+    }
+    /*
+     * If the revision is ahead of the clock, the remainder still separates two restores of the same
+     * backup.
+     */
+    return next > revision ? next
+                           : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;
 }
 
 static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                 size_t value_bytes, struct ms_err *err)
 {
     struct apply *apply = ctx;
+    const bool is_old = value_bytes == REVISION_BUMP_OLD_RECORD_BYTES;
+    const bool is_current = value_bytes == REVISION_BUMP_RECORD_BYTES &&
+                            value[REVISION_BUMP_OLD_RECORD_BYTES] == REVISION_BUMP_RECORD_FORMAT;
 
     (void)name;
-    if (name_bytes != sizeof(record_name) || value_bytes != REVISION_BUMP_RECORD_BYTES) {
+    if (name_bytes != sizeof(record_name) || !(is_old || is_current)) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the restore marker record");
     }
     apply->restored = true;
+    apply->restored_by_old_build = is_old;
     apply->restored_term = ms_le_get_u64(value);
     return MS_OK;
 }
@@ -75,7 +94,9 @@ int apply_first_of_term(struct apply_step *step, raft_term term)
     if (!apply->restored || term <= apply->restored_term) {
         return MS_OK;
     }
-    meta->revision = revision_bump_next_revision(term, meta->revision);
+    meta->revision = apply->restored_by_old_build
+                         ? next_long_revision(term, meta->revision)
+                         : revision_bump_next_revision(term, meta->revision);
     meta->compact_revision = meta->revision;
     history_size_drop(&apply->history_size, meta->compact_revision);
     apply->restored = false;

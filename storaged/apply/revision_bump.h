@@ -16,6 +16,11 @@
  *
  * To reach the first revision of a later restore, a cluster would have to create
  * REVISION_BUMP_PER_TERM revisions in every millisecond of its life.
+ *
+ * Lua prints numbers with 14 digits, so revisions should stay below REVISION_BUMP_SHORT_END. They
+ * do until 2069. Builds without version negotiation used the larger REVISION_BUMP_LONG_PER_TERM.
+ * That factor still applies to the records that those builds wrote, so that their logs replay with
+ * the same results. It also applies to a backup whose revision is already that high.
  */
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H
@@ -25,11 +30,13 @@
 #include "common/le.h"
 #include "common/types.h"
 
-/*
- * After a restore, the revision jumps to the first term (a time in milliseconds) multiplied by this
- * factor. The factor exceeds any cluster's average number of revisions per millisecond.
+/* Revisions per term. This should exceed a cluster's average number of revisions per millisecond.
  */
-#define REVISION_BUMP_PER_TERM UINT64_C(2048)
+#define REVISION_BUMP_PER_TERM      UINT64_C(64)
+#define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
+
+/* The first revision with 15 digits. */
+#define REVISION_BUMP_SHORT_END UINT64_C(100000000000000)
 
 /*
  * Amount by which a restore raises the revision if the clock is wrong. The clock counts as wrong if
@@ -38,10 +45,12 @@
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*
- * Size of the ENGINE_RECORD_RESTORED record's value, which is a term. The record's name is just the
- * tag.
+ * Size of the ENGINE_RECORD_RESTORED record's value, which is a term and a format byte. Builds
+ * without version negotiation wrote only the term. The record's name is just the tag.
  */
-#define REVISION_BUMP_RECORD_BYTES 8
+#define REVISION_BUMP_RECORD_BYTES     9
+#define REVISION_BUMP_OLD_RECORD_BYTES 8
+#define REVISION_BUMP_RECORD_FORMAT    2
 
 /*
  * Returns the initial term of a node restored at wall_ms (from ms_clock_wall_ms()). last_term is
@@ -60,6 +69,7 @@ static inline void revision_bump_encode_record(raft_term last_term,
                                                uint8_t dst[REVISION_BUMP_RECORD_BYTES])
 {
     ms_le_put_u64(dst, last_term);
+    dst[REVISION_BUMP_OLD_RECORD_BYTES] = REVISION_BUMP_RECORD_FORMAT;
 }
 
 #endif

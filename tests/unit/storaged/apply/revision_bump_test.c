@@ -19,7 +19,8 @@ struct machine {
  * Creates the state that a restore leaves: entry 1 of term 5 is applied, and the restore marker
  * record exists.
  */
-static void machine_init(struct machine *machine, const struct engine_kind *kind)
+static void machine_init_with(struct machine *machine, const struct engine_kind *kind,
+                              size_t record_bytes)
 {
     static const struct engine_snapshot_info info = {
         .meta = {.applied = 1, .applied_term = 5, .revision = 100, .compact_revision = 10}};
@@ -31,9 +32,14 @@ static void machine_init(struct machine *machine, const struct engine_kind *kind
     MUST(kind->create(machine->dir, &machine->engine, err));
     MUST(engine_install_begin(machine->engine, &sink, err));
     revision_bump_encode_record(5, value);
-    MUST(sink.record(sink.ctx, name, sizeof(name), value, sizeof(value), err));
+    MUST(sink.record(sink.ctx, name, sizeof(name), value, record_bytes, err));
     MUST(engine_install_finish(machine->engine, &info, err));
     MUST(apply_create(machine->engine, &machine->apply, err));
+}
+
+static void machine_init(struct machine *machine, const struct engine_kind *kind)
+{
+    machine_init_with(machine, kind, REVISION_BUMP_RECORD_BYTES);
 }
 
 static void machine_fini(struct machine *machine)
@@ -135,4 +141,43 @@ Test(revision_bump, the_bump_resets_the_history_size)
     MUST(apply_create(m.engine, &m.apply, err));
     cr_assert_eq(apply_history_size(m.apply)->bytes, 0, "the reset must be stored");
     machine_fini(&m);
+}
+
+Test(revision_bump, a_restore_by_an_old_build_replays_unchanged)
+{
+    for (size_t kind = 0; kind < ENGINE_KINDS; kind++) {
+        struct machine m;
+
+        machine_init_with(&m, engine_kinds[kind], REVISION_BUMP_OLD_RECORD_BYTES);
+        cr_assert_eq(begin_term(&m, UINT64_C(220000000000)).revision, UINT64_C(450560000000000));
+        machine_fini(&m);
+    }
+}
+
+Test(revision_bump, revisions_have_14_digits_for_decades)
+{
+    const uint64_t year_2069_ms = UINT64_C(3124224000000);
+    const uint64_t first = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 5), 100);
+
+    cr_assert_lt(revision_bump_next_revision(revision_bump_first_term(year_2069_ms, 5), first),
+                 REVISION_BUMP_SHORT_END);
+}
+
+/* Each backup is restored twice, one second apart. */
+Test(revision_bump, revisions_never_go_backwards)
+{
+    const raft_term term = revision_bump_first_term(NOW_MS, 5);
+    const uint64_t backups[] = {100, (term + 60000) * REVISION_BUMP_PER_TERM,
+                                REVISION_BUMP_SHORT_END,
+                                (term - 1000) * REVISION_BUMP_LONG_PER_TERM};
+
+    for (size_t i = 0; i < sizeof(backups) / sizeof(backups[0]); i++) {
+        const uint64_t first = revision_bump_next_revision(term, backups[i]);
+
+        cr_assert_gt(first, backups[i] + 1000000);
+        cr_assert_geq(revision_bump_next_revision(term + 1000, backups[i]),
+                      first + 1000 * REVISION_BUMP_PER_TERM);
+        cr_assert_eq(first < REVISION_BUMP_SHORT_END, backups[i] < REVISION_BUMP_SHORT_END);
+    }
+    cr_assert_gt(revision_bump_next_revision(term, UINT64_C(1) << 52), UINT64_C(1) << 52);
 }
