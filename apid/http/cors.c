@@ -22,12 +22,18 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
     return h2o_contains_token(list, strlen(list), origin, origin_bytes, ',');
 }
 
-/* Returns true if the origin's host equals the request's host, as it does for the web console. */
+/*
+ * Returns true if the origin's host equals the request's host, as it does for the web console. A
+ * proxy may rewrite the host, so the browser's own verdict, which scripts cannot set, also counts.
+ */
 static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
 {
     const char *slash = memrchr(origin.data, '/', origin.len_bytes);
     const struct request_text host = exchange->authority;
 
+    if (request_text_equals(http_header(exchange, "sec-fetch-site"), "same-origin")) {
+        return true;
+    }
     return slash != NULL && host.len_bytes > 0 &&
            h2o_memis(slash + 1, (size_t)(origin.data + origin.len_bytes - slash - 1), host.data,
                      host.len_bytes);

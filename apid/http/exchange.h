@@ -95,9 +95,30 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Tells the HTTP layer how many request bytes the caller has accepted in its on_body callback but
- * still holds in memory. These bytes count toward the memory limit on request bodies. The stream's
- * HTTP/2 flow control window is not replenished until the caller reports 0 bytes.
+ * The part of a connection's streams and memory, in eighths, that may be in use when a long-lived
+ * call starts. The remainder is reserved for more urgent calls.
+ */
+enum http_stream_share {
+    HTTP_SHARE_WAITING = 6, /* Watches, locks and other calls that wait for events. */
+    HTTP_SHARE_RENEWAL = 7, /* Lease renewals. */
+};
+
+/*
+ * Admits a long-lived call, and gives its client more time to read. Call it once, after
+ * http_stream(). Returns false if the call would exceed `share`. The caller must then reject it.
+ */
+bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
+
+/*
+ * Returns true if the request appears to come from a reverse proxy. A proxy ends a response that is
+ * idle for too long.
+ */
+bool http_is_proxied(struct http_exchange *exchange);
+
+/*
+ * Reports how many request bytes the caller still buffers after its on_body callback has consumed
+ * them. These bytes count toward the limit on request bodies. The stream's HTTP/2 flow control
+ * window is not replenished until the count returns to 0.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 

@@ -144,13 +144,14 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers, const struct
          */
         h2o_add_header(pool, headers, H2O_TOKEN_CACHE_CONTROL, NULL, H2O_STRLIT("no-cache"));
     }
-    if (response->type == RESPONSE_EVENTS) {
-        /* Prevent an nginx proxy from buffering the server-sent events. */
-        h2o_add_header_by_str(pool, headers, H2O_STRLIT("x-accel-buffering"), 0, NULL,
-                              H2O_STRLIT("no"));
-    }
     if (response->is_truncated) {
         h2o_add_header_by_str(pool, headers, H2O_STRLIT("x-metastore-more"), 0, NULL,
                               H2O_STRLIT("true"));
     }
+}
+
+void http_add_stream_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers)
+{
+    h2o_add_header_by_str(pool, headers, H2O_STRLIT("x-accel-buffering"), 0, NULL,
+                          H2O_STRLIT("no"));
 }

@@ -27,4 +27,7 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers,
  */
 char *http_write_decimal(char *end, uint64_t number);
 
+/* Adds the header that keeps nginx from buffering a streaming response. */
+void http_add_stream_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers);
+
 #endif

@@ -201,6 +201,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
                  .headers = &request->headers,
                  .method = input.method,
                  .authority = http_text_of(request->input.authority),
+                 .is_http_1_0 = request->version < 0x101,
                  .send_queue.total_bytes = &connection->server->response_bytes,
                  .send_queue.connection_bytes = &connection->response_bytes},
         .request = request,
@@ -359,6 +360,7 @@ static void begin(struct http1_exchange *exchange, const struct response *header
     }
     set_tcp_option(exchange->base.connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
     set_headers(exchange->request, headers);
+    http_add_stream_headers(&exchange->request->pool, &exchange->request->res.headers);
     exchange->generator = (h2o_generator_t){.proceed = on_proceed, .stop = on_stop};
     h2o_start_response(exchange->request, &exchange->generator);
 }
@@ -533,14 +535,9 @@ static int check_request(h2o_req_t *request, void *ctx)
 
     http_usage_add(usage, connection->socket->input->size +
                               (request_buffer != NULL ? request_buffer->size : 0));
-    if (exchange != NULL &&
-        http_end_stalled(&exchange->base,
-                         ms_clock_elapsed_ms(connection->last_sent_at, usage->at))) {
-        /*
-         * The kernel's TCP_USER_TIMEOUT started when the client stopped reading. Extend the
-         * timeout, so that the client has time to read the error.
-         */
-        set_tcp_option(connection, TCP_USER_TIMEOUT, 2 * HTTP_SEND_TIMEOUT_MS);
+    if (exchange != NULL) {
+        (void)http_end_stalled(&exchange->base,
+                               ms_clock_elapsed_ms(connection->last_sent_at, usage->at));
     }
     if (http_connection_timed_out(connection, phase_of(connection), usage->at)) {
         if (connection->phase == HTTP_IDLE) {

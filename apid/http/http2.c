@@ -11,8 +11,6 @@
 #include "apid/http/http2_stream.h"
 #include "common/clock.h"
 
-/* Maximum concurrent streams per connection. Each watch stream counts as one. */
-#define STREAMS_MAX 1000
 /* Initial flow control window for the body of each request. */
 #define STREAM_WINDOW_BYTES (16 << 10)
 /* Flow control window for all request bodies on a connection. */
@@ -33,6 +31,9 @@
 
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
+
+/* Interval between PING frames, which keep a proxy from ending idle long-lived calls. */
+#define PING_EVERY_MS 20000
 
 /* If a response ends before its request is complete, the stream is reset after this delay. */
 #define EARLY_RESPONSE_GRACE_MS 1000
@@ -261,6 +262,8 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
 {
     uint64_t since_received_ms = ms_clock_elapsed_ms(stream->received_at, now);
     uint64_t since_sent_ms = ms_clock_elapsed_ms(stream->sent_at, now);
+    uint64_t send_timeout_ms =
+        stream->is_long_lived ? stream->connection->base->send_timeout_ms : HTTP_SEND_TIMEOUT_MS;
     bool is_arriving = !stream->is_complete && stream->deferred_window_bytes == 0 &&
                        (!stream->is_dispatched || stream->body_bytes > 0);
 
@@ -269,7 +272,7 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
     }
     if ((is_arriving &&
          since_received_ms > stream->connection->server->options.arrival_timeout_ms) ||
-        (stream->base.send_queue.first != NULL && since_sent_ms > HTTP_SEND_TIMEOUT_MS)) {
+        (stream->base.send_queue.first != NULL && since_sent_ms > send_timeout_ms)) {
         http2_reset(stream, NGHTTP2_CANCEL);
     } else if (stream->response_ended && !stream->is_complete &&
                stream->base.send_queue.first == NULL && since_sent_ms > EARLY_RESPONSE_GRACE_MS) {
@@ -295,7 +298,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     }
     connection->checked_at = now;
     if (connection->writing != NULL &&
-        ms_clock_elapsed_ms(connection->write_at, now) > HTTP_SEND_TIMEOUT_MS) {
+        ms_clock_elapsed_ms(connection->write_at, now) > connection->base->send_timeout_ms) {
         /*
          * Disconnect the client. A socket write must complete within the send timeout, so a client
          * cannot avoid the timeout by reading an occasional byte.
@@ -304,6 +307,13 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         return;
     }
     http2_charge(connection, -CREDIT_PER_S * CHECK_EVERY_MS / 1000);
+    if (connection->long_lived_count > 0 &&
+        ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
+        connection->pinged_at = now;
+        /* If memory is exhausted, the next interval tries again. */
+        (void)nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_NONE, NULL);
+        http2_schedule_flush(connection);
+    }
     if (node != NULL) {
         connection->busy_at = now;
     } else if (ms_clock_elapsed_ms(connection->busy_at, now) >
@@ -376,6 +386,7 @@ const struct http_protocol http2_protocol = {
     .send = http2_send,
     .end = http2_end,
     .set_retained_bytes = http2_set_retained_bytes,
+    .admit = http2_admit,
     .is_idle = is_idle,
     .close = close_connection,
     .check_all = check_all,
@@ -417,10 +428,10 @@ static bool create_session(struct http2_connection *connection)
     return ok;
 }
 
-static int submit_settings(nghttp2_session *session)
+static int submit_settings(nghttp2_session *session, uint32_t streams_max)
 {
     const nghttp2_settings_entry settings[] = {
-        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, STREAMS_MAX},
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streams_max},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HTTP2_HEADER_LIST_BYTES_MAX},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
@@ -443,13 +454,15 @@ void http2_start(struct http_connection *base)
                                             .server = server,
                                             .flush.cb = on_flush,
                                             .checked_at = now,
+                                            .pinged_at = now,
                                             .busy_at = now,
                                             .credit = HTTP2_CREDIT_MAX};
     ms_queue_init(&connection->streams);
     ms_queue_init(&connection->waiting);
     base->protocol_state = connection;
     base->socket->data = connection;
-    if (!create_session(connection) || submit_settings(connection->session) != 0) {
+    if (!create_session(connection) ||
+        submit_settings(connection->session, server->options.streams_max) != 0) {
         destroy(connection);
         return;
     }

@@ -76,6 +76,10 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
     size_t moved_bytes = http_send_queue_read(&stream->base.send_queue, buf, capacity_bytes);
 
     (void)ctx;
+    if (stream->unread_bytes > 0) {
+        stream->unread_bytes -= moved_bytes;
+        stream->connection->unread_bytes -= moved_bytes;
+    }
     if (moved_bytes > 0) {
         stream->sent_at = ms_clock_now();
         stream->connection->base->last_sent_at = stream->sent_at;
@@ -124,6 +128,9 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
         fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
         fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
         http_add_cors(&stream->base, &headers);
+        if (!stream->response_ended) {
+            http_add_stream_headers(&stream->pool, &headers);
+        }
     }
     http_add_headers(&stream->pool, &headers, response);
     for (size_t i = 0; i < headers.size; i++) {
@@ -186,6 +193,8 @@ void http2_respond(struct http_exchange *exchange, const struct response *respon
         start_send_timer(stream);
         http_send_queue_add(&stream->base.send_queue, response->body, response->body_bytes,
                             response->body_is_stable);
+        stream->unread_bytes = response->body_bytes;
+        stream->connection->unread_bytes += response->body_bytes;
         save_trailers(stream, response);
     }
     http2_clear_pending(stream);

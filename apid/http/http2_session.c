@@ -1,7 +1,17 @@
 /*
- * Schedules flushes, resets streams and limits abusive clients on an HTTP/2 connection.
+ * Schedules flushes, admits and resets streams, and limits abusive clients on an HTTP/2 connection.
  */
 #include "apid/http/http2_session.h"
+
+/* The streams of a connection may use this much memory for each stream that the client may open. */
+#define STREAM_ALLOWANCE_BYTES ((size_t)8 << 10)
+#define CONNECTION_BYTES_MIN   ((size_t)8 << 20)
+
+/*
+ * Each open stream raises the maximum of the abuse budget by this amount. A client may therefore
+ * update the windows of all its streams, or cancel all of them, at once.
+ */
+#define CREDIT_PER_STREAM 20
 
 void http2_schedule_flush(struct http2_connection *connection)
 {
@@ -13,16 +23,55 @@ void http2_schedule_flush(struct http2_connection *connection)
 
 void http2_charge(struct http2_connection *connection, int32_t cost)
 {
+    const int32_t credit_max =
+        HTTP2_CREDIT_MAX + CREDIT_PER_STREAM * (int32_t)connection->stream_count;
+
     if (connection->credit < 0) {
         return; /* The connection is already being terminated. */
     }
     connection->credit -= cost;
-    if (connection->credit > HTTP2_CREDIT_MAX) {
-        connection->credit = HTTP2_CREDIT_MAX;
+    if (connection->credit > credit_max) {
+        connection->credit = credit_max;
     } else if (connection->credit < 0) {
         (void)nghttp2_session_terminate_session(connection->session, NGHTTP2_ENHANCE_YOUR_CALM);
         http2_schedule_flush(connection);
     }
+}
+
+/*
+ * Returns true if the streams use less than the given eighths of their memory limits. Once all
+ * streams together exceed the server's limit, each connection is restricted to a small share.
+ */
+static bool has_memory(const struct http2_connection *connection, unsigned eighths)
+{
+    const struct http_server *server = connection->server;
+    const size_t server_bytes = server->options.bodies_max / 8 * eighths;
+    const size_t allowed_bytes = server->options.streams_max * STREAM_ALLOWANCE_BYTES;
+    const size_t own_bytes =
+        allowed_bytes > CONNECTION_BYTES_MIN ? allowed_bytes : CONNECTION_BYTES_MIN;
+
+    return connection->header_bytes < own_bytes / 8 * eighths &&
+           (server->header_bytes < server_bytes ||
+            connection->header_bytes <= server_bytes / 4 / server->connection_count);
+}
+
+bool http2_may_open(const struct http2_connection *connection)
+{
+    return has_memory(connection, 8);
+}
+
+bool http2_admit(struct http_exchange *exchange, unsigned eighths)
+{
+    struct http2_stream *stream = (struct http2_stream *)exchange;
+    struct http2_connection *connection = stream->connection;
+
+    if (connection->long_lived_count >= connection->server->options.streams_max * eighths / 8 ||
+        !has_memory(connection, eighths)) {
+        return false;
+    }
+    stream->is_long_lived = true;
+    connection->long_lived_count++;
+    return true;
 }
 
 void http2_reset(struct http2_stream *stream, uint32_t code)

@@ -13,10 +13,7 @@
 
 /* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
-/*
- * Initial and maximum value of a connection's abuse budget, which limits how many wasteful frames a
- * client may send. See http2_charge().
- */
+/* A connection's abuse budget while it has no streams; see http2_charge(). */
 #define HTTP2_CREDIT_MAX 10000
 
 struct http2_connection {
@@ -24,10 +21,10 @@ struct http2_connection {
     struct http_server *server;
     nghttp2_session *session;
     struct ms_queue streams;
-    /*
-     * Fully received requests that will not be passed to an API front end until the client reads
-     * earlier responses.
-     */
+    size_t stream_count;
+    size_t long_lived_count; /* Number of streams that http2_admit() has admitted. */
+    size_t unread_bytes;     /* Unsent bytes of the responses that are not streamed. */
+    /* Complete requests whose dispatch waits until the client reads earlier responses. */
     struct ms_queue waiting;
     /* Number of dispatched non-streaming requests that have no response yet. */
     size_t pending_count;
@@ -38,6 +35,7 @@ struct http2_connection {
     /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
+    struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
     struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
@@ -90,6 +88,8 @@ struct http2_stream {
     size_t deferred_window_bytes;
     /* Body bytes that the API front end still buffers; see http_set_retained_bytes(). */
     size_t retained_bytes;
+    size_t unread_bytes; /* This stream's share of the connection's unread_bytes. */
+    bool is_long_lived;  /* The stream is counted in the connection's long_lived_count. */
     bool is_partial;
     bool is_dispatched;
     bool is_pending;  /* True if this request is counted in the connection's pending_count. */
@@ -111,6 +111,12 @@ void http2_schedule_flush(struct http2_connection *connection);
  * HTTP/2 error ENHANCE_YOUR_CALM.
  */
 void http2_charge(struct http2_connection *connection, int32_t cost);
+
+/* Returns true if the connection has the memory to open another stream. */
+bool http2_may_open(const struct http2_connection *connection);
+
+/* Implements the `admit` operation of struct http_protocol. */
+bool http2_admit(struct http_exchange *exchange, unsigned eighths);
 
 /* Sends RST_STREAM with the HTTP/2 error `code`. */
 void http2_reset(struct http2_stream *stream, uint32_t code);

@@ -25,8 +25,6 @@
 
 /* Memory usage that is counted for each open stream, excluding its headers. */
 #define STREAM_BYTES (4 << 10)
-/* Limit on the memory of one connection's streams and their headers. */
-#define CONNECTION_BYTES_MAX (8 << 20)
 
 /*
  * A body may exceed options.body_max by this many bytes, so that the API front end can report a
@@ -92,6 +90,9 @@ void http2_stream_destroy(struct http2_stream *stream)
         ms_queue_remove(&stream->waiting);
     }
     http2_clear_pending(stream);
+    stream->connection->stream_count--;
+    stream->connection->long_lived_count -= stream->is_long_lived;
+    stream->connection->unread_bytes -= stream->unread_bytes;
     http_send_queue_clear(&stream->base.send_queue);
     /* If the response is still pending, clearing the request's memory pool calls on_gone. */
     h2o_mem_clear_pool(&stream->pool);
@@ -109,21 +110,6 @@ static void account_memory(struct http2_stream *stream, size_t more_bytes)
     stream->connection->server->header_bytes += more_bytes;
 }
 
-/*
- * Returns true if the connection is allowed to open another stream. While the streams of all
- * connections together exceed the server's memory limit, each connection is limited to a small
- * amount of memory.
- */
-static bool may_open(const struct http2_connection *connection)
-{
-    const struct http_server *server = connection->server;
-    const size_t limit_bytes = server->options.bodies_max;
-
-    return connection->header_bytes < CONNECTION_BYTES_MAX &&
-           (server->header_bytes < limit_bytes ||
-            connection->header_bytes <= limit_bytes / 4 / server->connection_count);
-}
-
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_connection *connection = ctx;
@@ -132,7 +118,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
         return 0; /* This HEADERS frame holds trailers and does not start a new request. */
     }
-    if (!may_open(connection)) {
+    if (!http2_may_open(connection)) {
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                         NGHTTP2_REFUSED_STREAM);
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
@@ -150,6 +136,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     h2o_mem_init_pool(&stream->pool);
     account_memory(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
+    connection->stream_count++;
     return nghttp2_session_set_stream_user_data(session, stream->id, stream);
 }
 
@@ -334,12 +321,13 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 }
 
 /*
- * Returns true if the connection's response backlog is small enough to dispatch another request.
- * The backlog is the unsent response data plus the estimated size of the responses still to come.
+ * Returns true if the connection's unsent and expected responses are small enough to dispatch
+ * another request. Streaming responses do not count, so that an unread watch holds up no other
+ * call.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
-    return connection->base->response_bytes +
+    return connection->unread_bytes +
                connection->pending_count * connection->response_estimate_bytes <=
            UNREAD_RESPONSES_MAX;
 }

@@ -27,6 +27,7 @@ struct http_options {
      * wait.
      */
     size_t connections_max;
+    uint32_t streams_max; /* Maximum number of concurrent streams on one HTTP/2 connection. */
     /* A request that takes longer than this to arrive is rejected with 408. */
     uint64_t arrival_timeout_ms;
     /* A connection that is idle for this long between requests is closed. */

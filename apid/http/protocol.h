@@ -65,10 +65,9 @@ struct http_protocol {
     void (*end)(struct http_exchange *exchange, const struct response *end);
     /* Implements http_set_retained_bytes(). NULL if request bodies are never streamed. */
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
-    /*
-     * Implements http_detect_disconnect(). NULL if the protocol detects every disconnect without
-     * being asked.
-     */
+    /* Decides for http_admit_long_lived(). NULL if a call cannot hold up other calls. */
+    bool (*admit)(struct http_exchange *exchange, unsigned eighths);
+    /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
     void (*detect_disconnect)(struct http_exchange *exchange);
 
     /* Returns true if the connection is neither processing nor receiving a request. */

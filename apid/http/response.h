@@ -76,6 +76,7 @@
     X(NO_LEADER, 503, "no leader; the request was not applied")                               \
     X(REMOVED, 503, "this member was removed from the cluster; the request was not applied")  \
     X(BUSY, 503, "too many requests are in progress; the request was not applied")            \
+    X(STREAMS, 503, "too many streams on this connection; see --max-concurrent-streams")      \
     X(NO_STORE, 503, "the store is not available")                                            \
     X(HALTED, 503, "this member has stopped serving; see /readyz and use another member")     \
     X(WRITE_TIMEOUT, 504, "request timed out; the outcome is unknown")                        \

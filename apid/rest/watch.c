@@ -278,6 +278,10 @@ void watch_start(const struct call *call)
     }
     event_stream = http_stream(call->exchange, sizeof(*event_stream), &events);
     event_stream->call = resumed;
+    if (!http_admit_long_lived(call->exchange, HTTP_SHARE_WAITING)) {
+        call_reject(call, API_ERROR_STREAMS);
+        return;
+    }
     event_stream->stream = (struct watch_stream){.calls = &watch_calls,
                                                  .ctx = event_stream,
                                                  .interval = WATCH_INTERVAL_KEEPALIVE,

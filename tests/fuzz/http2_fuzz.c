@@ -129,6 +129,7 @@ static void start(void)
                                          .bodies_max = 1 << 16,
                                          .responses_max = 1 << 16,
                                          .connections_max = 16,
+                                         .streams_max = 1000,
                                          .arrival_timeout_ms = 10000,
                                          .idle_timeout_ms = 300000,
                                          .on_request = on_request,

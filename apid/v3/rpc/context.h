@@ -36,9 +36,8 @@ struct v3 {
     enum ms_outage outage;      /* The outage that was last applied to the long-lived calls. */
     bool has_leader;            /* Whether there was a leader at the last check. */
     struct ms_instant poll_at;  /* Time of the next check for leader changes and deadlines. */
-    /*
-     * No long-lived call has a deadline earlier than this time. 0 if no such call has a deadline.
-     */
+    struct ms_instant keepalive_at; /* Time at which proxied JSON streams next get a space. */
+    /* Lower bound on the deadlines of all long-lived calls, or 0 if none has one. */
     struct ms_instant earliest_deadline;
     size_t renewals; /* Number of lease renewals in progress. */
     /* True once apid has started shutting down. Long-lived calls are then ended. */

@@ -73,6 +73,8 @@ enum v3_code {
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
     X(UNIMPLEMENTED, UNIMPLEMENTED, "etcdserver: unimplemented")                        \
+    X(STREAMS, RESOURCE_EXHAUSTED,                                                                 \
+      "etcdserver: too many streams on this connection; see --max-concurrent-streams")             \
     X(STALLED, UNAVAILABLE, "etcdserver: the client stopped reading the stream")                    \
     X(NO_ELECTION_LEADER, UNKNOWN, "election: no leader")                                              \
     X(NOT_ELECTED, UNKNOWN, "election: not leader")                                                \

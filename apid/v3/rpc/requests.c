@@ -390,11 +390,12 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     if (rpc_is_long_lived(reply->call)) {
         rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
-        if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
-            /*
-             * There is no leader. Reject the stream now instead of waiting for its first request,
-             * which might never arrive.
-             */
+        if (!http_admit_long_lived(exchange, reply->call->id == V3_CALL_LEASE_KEEP_ALIVE
+                                                 ? HTTP_SHARE_RENEWAL
+                                                 : HTTP_SHARE_WAITING)) {
+            rpc_reject(rpc, V3_ERROR_STREAMS);
+        } else if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
+            /* Reject the stream now, because its first request may never arrive. */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else if (!streams_end_for_outage(rpc)) {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);

@@ -5,6 +5,9 @@
 /* The status page is polled, because apid is not notified of leader changes. */
 #define POLL_INTERVAL_MS 100
 
+/* Interval between the spaces that keep a reverse proxy from ending an idle JSON stream. */
+#define KEEPALIVE_INTERVAL_MS 15000
+
 /* Returns true if the call would deliver stale data, or wait in vain, during the outage. */
 static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
 {
@@ -77,8 +80,28 @@ static void end_if_expired(struct rpc *rpc)
     }
 }
 
+/*
+ * Sends a space, which JSON allows before the next message. Clients that parse each HTTP chunk as a
+ * message would fail on it, but those do not work behind a proxy anyway.
+ */
+static void keep_proxy_alive(struct rpc *rpc)
+{
+    const struct reply *reply = &rpc->reply;
+
+    if (!reply_is_grpc(reply) && reply->call->streams != V3_STREAMS_NOTHING &&
+        http_unsent(reply->exchange) == 0 && http_is_proxied(reply->exchange)) {
+        const struct response headers = reply_headers(reply);
+
+        rpc->has_sent = true;
+        http_send(reply->exchange, &headers, " ", 1);
+    }
+}
+
 void streams_add(struct rpc *rpc, uint64_t timeout_ms)
 {
+    if (ms_queue_is_empty(&rpc->v3->streams)) {
+        rpc->v3->keepalive_at = ms_clock_add_ms(ms_clock_now(), KEEPALIVE_INTERVAL_MS);
+    }
     ms_queue_append(&rpc->v3->streams, &rpc->stream);
     if (timeout_ms != 0) {
         rpc->deadline = ms_clock_add_ms(ms_clock_now(), timeout_ms);
@@ -119,6 +142,10 @@ void streams_poll(struct v3 *v3, struct ms_instant now)
     if (v3->earliest_deadline.ns != 0 && v3->earliest_deadline.ns <= now.ns) {
         v3->earliest_deadline.ns = 0;
         for_each_stream(v3, end_if_expired);
+    }
+    if (v3->keepalive_at.ns <= now.ns) {
+        v3->keepalive_at = ms_clock_add_ms(now, KEEPALIVE_INTERVAL_MS);
+        for_each_stream(v3, keep_proxy_alive);
     }
     has_leader = rpc_raft_status(v3)->leader != 0;
     if (has_leader != v3->has_leader) {

@@ -143,6 +143,7 @@ static void start(struct http2_client *client)
                                          .bodies_max = 1 << 20,
                                          .responses_max = 1 << 20,
                                          .connections_max = connections_max,
+                                         .streams_max = 1000,
                                          .arrival_timeout_ms = arrival_timeout_ms,
                                          .idle_timeout_ms = 300000,
                                          .on_request = on_request,
@@ -206,7 +207,7 @@ Test(stream, both_directions_stream)
     start(&client);
     set_body(&client, "one\ntw", false);
     id = http2_request(&client, "POST", "/echo", true);
-    http2_expect(&client, "[:status=200 ](one\n)");
+    http2_expect(&client, "[:status=200 x-accel-buffering=no ](one\n)");
     cr_assert(is_echo_partial);
     set_body(&client, "o\nthree\n", false);
     cr_assert_eq(nghttp2_session_resume_data(client.session, id), 0);
@@ -224,7 +225,7 @@ Test(stream, chunks_are_sent_in_order)
 
     start(&client);
     (void)http2_request(&client, "GET", "/count", false);
-    http2_expect(&client, "[:status=200 ](12345)[x-code=0 ]end");
+    http2_expect(&client, "[:status=200 x-accel-buffering=no ](12345)[x-code=0 ]end");
     http2_client_end(&client);
 }
 
