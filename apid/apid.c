@@ -37,7 +37,7 @@ static bool wants_stream(void *ctx, const struct request_input *input)
 }
 
 int apid_init(struct apid *apid, const struct http_options *http, const struct store_options *store,
-              const struct rest *rest, uint64_t progress_ms, struct ms_err *err)
+              const struct rest *rest, const struct watch_options *watches, struct ms_err *err)
 {
     struct http_options http_options = *http;
     struct store_options store_options = *store;
@@ -58,7 +58,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     }
     rc = watch_create(&(struct watch_options){.store = apid->store,
                                               .metrics = store->metrics,
-                                              .progress_ms = progress_ms,
+                                              .progress_ms = watches->progress_ms,
+                                              .bytes_max = watches->bytes_max,
                                               .has_capacity = streams_have_space,
                                               .ctx = apid->http},
                       &apid->watches, err);
@@ -76,6 +77,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .timeout_ms = rest->timeout_ms,
         .election_timeout_ms = rest->election_timeout_ms,
         .request_max = rest->body_max,
+        .decompressed_max = http->bodies_max,
     };
     v3_init(&apid->v3);
     console_init(&apid->console);

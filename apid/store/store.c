@@ -73,6 +73,7 @@ int store_create(const struct store_options *options, struct store **out, struct
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the store");
     }
     store->options = *options;
+    store->view.scheduler.result_bytes_max = options->result_bytes_max;
     store->payload_copy.limit = MS_REASSEMBLY_BYTES_MAX;
     store->detector = (struct outage_detector){.election_timeout_ms = options->election_timeout_ms,
                                                .request_timeout_ms = options->index_timeout_ms};

@@ -302,7 +302,8 @@ struct store_options {
     uint64_t client_id; /* identifies this process in the ids of the commands that it proposes */
     uint64_t election_timeout_ms;
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
-    size_t calls_bytes_max;    /* limit on the memory held by pending store calls */
+    size_t result_bytes_max;   /* see struct ms_read_scheduler */
+    size_t calls_bytes_max;    /* limit on the memory held by pending calls */
     /*
      * Limit on the bytes read from the memory engine in one event loop iteration. Without the
      * limit, a burst of large reads could block the loop and make apid appear hung.

@@ -46,9 +46,6 @@
 /* A stream whose client reads nothing for this long no longer holds back history compaction. */
 #define HOLD_STALL_MS 30000
 
-/* Memory limit for all watches. A million watches on short keys use about a tenth of it. */
-#define WATCHES_BYTES_MAX ((size_t)2 << 30)
-
 /* Allocation size of a watch, including its key and range end. */
 #define WATCH_BYTES(key_bytes, end_bytes) (offsetof(struct watch, data) + (key_bytes) + (end_bytes))
 
@@ -339,9 +336,8 @@ bool stream_has_capacity(const struct watch_stream *stream);
 void watches_init(struct watch_hub *hub);
 
 /*
- * Creates a watch and adds it to the lookup tables. The watch gets the requested id, or an unused
- * id if request->id is 0. Returns NULL if memory is exhausted or the WATCHES_BYTES_MAX limit is
- * reached.
+ * Creates a watch and adds it to the lookup tables. Uses the requested id, or an unused id if
+ * request->id is 0. Returns NULL if out of memory or at options.bytes_max.
  */
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
 

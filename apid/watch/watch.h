@@ -207,6 +207,8 @@ struct watch_options {
     struct store *store;
     struct ms_metrics *metrics;
     uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
+    size_t
+        bytes_max; /* Memory limit for all watches. A watch on a short key uses about 200 bytes. */
     /*
      * Returns true if more_bytes of additional output fit within the global limit on unsent data.
      * If the output does not fit, the watches become unsynced and later catch up from history.

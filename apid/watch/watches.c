@@ -102,7 +102,8 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
     struct watch_hub *hub = stream->hub;
     struct watch *watch;
 
-    if (bytes > WATCHES_BYTES_MAX - hub->bytes || (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
+    if (bytes > hub->options.bytes_max - hub->bytes ||
+        (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
         return NULL;
     }
     /* Do not use sizeof(struct watch), which includes padding and can exceed the allocated size. */

@@ -12,10 +12,15 @@
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * Limit on the total memory of all queued reads except the oldest. Once the limit is reached, only
- * the oldest read runs.
+ * When the reads other than the oldest together hold 1/HELD_SHARE of the largest result, only the
+ * oldest read runs.
  */
-#define HELD_BYTES_MAX ((size_t)64 << 20)
+#define HELD_SHARE 4
+
+static size_t result_bytes_max(const struct ms_read_scheduler *scheduler)
+{
+    return scheduler->result_bytes_max != 0 ? scheduler->result_bytes_max : MS_READ_BODY_MAX;
+}
 
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,
@@ -27,7 +32,7 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
     int rc;
 
     writer->used = 0;
-    writer->limit = MS_READ_BODY_MAX;
+    writer->limit = result_bytes_max(scheduler);
     ms_incremental_scan_init(&scan);
     rc = ms_incremental_scan_begin(&scan, reader, allowed_bytes, &step_reader);
     if (rc == MS_OK) {
@@ -58,7 +63,7 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
         ms_queue_init(&scheduler->by_age);
         ms_queue_init(&scheduler->round_robin);
     }
-    *read = (struct ms_long_read){.result.limit = MS_READ_BODY_MAX};
+    *read = (struct ms_long_read){.result.limit = result_bytes_max(scheduler)};
     restart_read(scheduler, read, op);
     ms_queue_append(&scheduler->by_age, &read->age_node);
     ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
@@ -84,7 +89,8 @@ struct ms_long_read *ms_read_scheduler_next(struct ms_read_scheduler *scheduler)
     }
     oldest = MS_CONTAINER_OF(ms_queue_first(&scheduler->by_age), struct ms_long_read, age_node);
     scheduler->is_for_oldest = !scheduler->is_for_oldest;
-    if (scheduler->is_for_oldest || scheduler->held_bytes - oldest->held_bytes >= HELD_BYTES_MAX) {
+    if (scheduler->is_for_oldest ||
+        scheduler->held_bytes - oldest->held_bytes >= result_bytes_max(scheduler) / HELD_SHARE) {
         return oldest;
     }
     node = ms_queue_first(&scheduler->round_robin);

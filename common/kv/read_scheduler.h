@@ -38,6 +38,7 @@ struct ms_long_read {
 
 /* The queue of long reads. A zeroed struct is an empty scheduler. */
 struct ms_read_scheduler {
+    size_t result_bytes_max; /* limit on the result of one read; 0 means MS_READ_BODY_MAX */
     size_t count;
     size_t held_bytes;
     bool is_for_oldest; /* true if it is the oldest read's turn to run a step */

@@ -10,6 +10,7 @@
 #ifndef METASTORE_STORAGED_MEMORY_SPACE_H
 #define METASTORE_STORAGED_MEMORY_SPACE_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -18,11 +19,21 @@
 
 #include "common/err.h"
 
+/*
+ * A limit on the total size of several engines' files, which acts like the size of a tmpfs. A
+ * cgroup's memory limit needs it, because the kernel kills a process that exceeds that limit.
+ */
+struct memory_quota {
+    uint64_t max_bytes;
+    _Atomic uint64_t used_bytes; /* A snapshot is installed on another thread. */
+};
+
 struct memory_space {
-    MDB_env *env;            /* Borrowed. */
-    uint64_t limit_bytes;    /* The store is full when used_bytes exceeds this limit. */
-    uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
-    uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
+    struct memory_quota *quota; /* Borrowed, or NULL. It counts reserved_bytes. */
+    MDB_env *env;               /* Borrowed. */
+    uint64_t limit_bytes;       /* The store is full when used_bytes exceeds this limit. */
+    uint64_t map_bytes;         /* Size of the memory map, which is the maximum file size. */
+    uint64_t reserved_bytes;    /* Bytes allocated from the start of the file. */
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
     /* Number of LMDB commits since the memory usage was last measured. */
     uint32_t unmeasured_commits;
@@ -61,5 +72,8 @@ void memory_space_committed(struct memory_space *space);
  * earlier attempt failed.
  */
 int memory_space_measure(struct memory_space *space, struct ms_err *err);
+
+/* Moves the allocated bytes from the current quota to `quota`. Either may be NULL. */
+void memory_space_set_quota(struct memory_space *space, struct memory_quota *quota);
 
 #endif

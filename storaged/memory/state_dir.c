@@ -14,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -29,15 +28,11 @@
 #include "storaged/engine/state_epochs.h"
 #include "storaged/memory/engine.h"
 #include "storaged/memory/shutdown_checkpoint.h"
+#include "storaged/memory/space.h"
+#include "storaged/memory/state_files.h"
 
-#define BOOT_ID_FILE    "/proc/sys/kernel/random/boot_id"
-#define BOOT_ID_BYTES   64
-#define OWNER_FILE      "owner"
-#define MARKER_FILE     "poisoned"
-#define NODE_DIR_LINE   "\nnode_dir="
-#define NAME_BYTES      64
-#define PATH_BYTES      4096
-#define OWNER_BYTES_MAX (PATH_BYTES + 256)
+#define BOOT_ID_FILE  "/proc/sys/kernel/random/boot_id"
+#define BOOT_ID_BYTES 64
 
 /*
  * Maximum number of attempts to lock the state directory. An attempt is repeated if another process
@@ -57,6 +52,7 @@ struct memory_state_dir {
     bool marker_is_new;
     char name[NAME_BYTES]; /* Name of the state directory within its parent. */
     uint64_t limit_bytes;
+    struct memory_quota quota; /* max_bytes is 0 if there is no quota. */
     const char *invalid_reason;
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
@@ -70,18 +66,6 @@ struct memory_state_dir {
 
 /* ---- helpers ------------------------------------------------------------------------------- */
 
-static int read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err)
-{
-    ssize_t got = ms_file_read_at(fd, dst, dst_bytes - 1, 0);
-
-    if (got < 0) {
-        return ms_err_set(err, MS_EIO, errno,
-                          "cannot read a file while checking the memory directory");
-    }
-    dst[got] = '\0';
-    return MS_OK;
-}
-
 static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err *err)
 {
     int fd = open(path == NULL ? BOOT_ID_FILE : path, O_RDONLY | O_CLOEXEC);
@@ -90,7 +74,7 @@ static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", path == NULL ? BOOT_ID_FILE : path);
     }
-    rc = read_text(fd, dst, BOOT_ID_BYTES, err);
+    rc = state_files_read_text(fd, dst, BOOT_ID_BYTES, err);
     dst[strcspn(dst, "\n")] = '\0';
     (void)close(fd);
     return rc;
@@ -146,55 +130,6 @@ static void close_all(struct memory_state_dir *dir)
     }
 }
 
-/* Opens a directory and verifies that only the current user can access it. */
-static int open_private(int base_fd, const char *name, int *out, struct ms_err *err)
-{
-    int fd = openat(base_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    struct stat st;
-
-    if (fd < 0) {
-        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EPERM, errno, "cannot open %s",
-                          name);
-    }
-    if (fstat(fd, &st) != 0 || st.st_uid != geteuid() || (st.st_mode & 077) != 0) {
-        (void)close(fd);
-        return ms_err_set(err, MS_EPERM, 0, "%s is accessible to other users", name);
-    }
-    *out = fd;
-    return MS_OK;
-}
-
-/*
- * Opens and locks the owner file. Returns MS_EBUSY if another process holds the lock, and MS_EAGAIN
- * if the file was removed concurrently.
- */
-static int lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
-{
-    int fd = openat(dir_fd, OWNER_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, 0600);
-    struct stat opened;
-    struct stat named;
-    int rc = MS_OK;
-
-    if (fd < 0) {
-        rc = errno == ENOENT ? MS_EAGAIN : errno == ENOSPC ? MS_ENOSPC : MS_EIO;
-        return ms_err_set(err, rc, errno, "memory directory: cannot open " OWNER_FILE);
-    }
-    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
-        rc = ms_err_set(err, errno == EWOULDBLOCK ? MS_EBUSY : MS_EIO, errno,
-                        "memory directory: cannot lock " OWNER_FILE);
-    } else if (fstat(fd, &opened) != 0 ||
-               fstatat(dir_fd, OWNER_FILE, &named, AT_SYMLINK_NOFOLLOW) != 0 ||
-               opened.st_ino != named.st_ino) {
-        rc = ms_err_set(err, MS_EAGAIN, 0, "memory directory: " OWNER_FILE " was replaced");
-    }
-    if (rc != MS_OK) {
-        (void)close(fd);
-        return rc;
-    }
-    *out = fd;
-    return MS_OK;
-}
-
 static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
 {
     int rc = MS_EAGAIN;
@@ -205,9 +140,9 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
             return DISK_IO_ERROR(err, "cannot create directory %s", dir->base.directory);
         }
-        rc = open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
+        rc = state_files_open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
         if (rc == MS_OK) {
-            rc = lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
+            rc = state_files_lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
         }
     }
     if (rc != MS_OK) {
@@ -234,7 +169,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
 {
     char text[OWNER_BYTES_MAX];
     struct stat marker;
-    int rc = read_text(dir->owner_fd, text, sizeof(text), err);
+    int rc = state_files_read_text(dir->owner_fd, text, sizeof(text), err);
 
     if (rc != MS_OK) {
         return rc;
@@ -279,72 +214,6 @@ static int reset_directory(struct memory_state_dir *dir, const char *expected, s
         return DISK_IO_ERROR(err, "memory directory: cannot write " OWNER_FILE);
     }
     return MS_OK;
-}
-
-/* ---- directories left by other nodes ------------------------------------------------------- */
-
-static bool node_is_gone(int owner_fd)
-{
-    char text[OWNER_BYTES_MAX];
-    char *node_dir;
-    struct stat st;
-
-    if (read_text(owner_fd, text, sizeof(text), NULL) != MS_OK) {
-        return false;
-    }
-    node_dir = strstr(text, NODE_DIR_LINE);
-    if (node_dir == NULL) {
-        return false;
-    }
-    node_dir += strlen(NODE_DIR_LINE);
-    node_dir[strcspn(node_dir, "\n")] = '\0';
-    return node_dir[0] == '/' && stat(node_dir, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
-}
-
-static int remove_content(int base_fd, int dir_fd, const char *name, struct ms_err *err)
-{
-    uint64_t newest;
-    int rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
-    if ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
-        unlinkat(dir_fd, OWNER_FILE, 0) != 0 || unlinkat(base_fd, name, AT_REMOVEDIR) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove %s", name);
-    }
-    return MS_OK;
-}
-
-/*
- * Removes abandoned state directories of the current user. A directory is abandoned if its node is
- * not running and its data directory no longer exists. A directory without an owner file is
- * skipped, because another process may still be creating it. Errors are ignored, because a leftover
- * directory only wastes space.
- */
-static void remove_leftovers(const struct memory_state_dir *dir)
-{
-    char prefix[NAME_BYTES];
-    struct ms_dir list = ms_dir_open(dir->parent_fd, ".");
-
-    (void)snprintf(prefix, sizeof(prefix), "metastore-%u-", (unsigned)geteuid());
-    while (ms_dir_next(&list)) {
-        int dir_fd;
-        int owner_fd;
-
-        if (strncmp(list.name, prefix, strlen(prefix)) != 0 || strcmp(list.name, dir->name) == 0 ||
-            open_private(dir->parent_fd, list.name, &dir_fd, NULL) != MS_OK) {
-            continue;
-        }
-        if (lock_owner(dir_fd, 0, &owner_fd, NULL) == MS_OK) {
-            if (node_is_gone(owner_fd)) {
-                (void)remove_content(dir->parent_fd, dir_fd, list.name, NULL);
-            }
-            (void)close(owner_fd);
-        }
-        (void)close(dir_fd);
-    }
-    (void)ms_dir_close(&list, MS_OK, "", NULL);
 }
 
 /* ---- opening ------------------------------------------------------------------------------- */
@@ -433,13 +302,49 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     } else if (available <
                (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
         *unusable_reason = not_enough_space;
-        (void)remove_content(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
+        (void)state_files_remove(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
         return ms_err_set(err, MS_ENOSPC, 0,
                           "not enough space in %s: only %" PRIu64 " bytes are available", parent,
                           available);
     }
+    if (options->limit_bytes == 0 && options->data_bytes_max != 0 &&
+        dir->limit_bytes > options->data_bytes_max) {
+        dir->limit_bytes = options->data_bytes_max;
+    }
     *unusable_reason = NULL;
     return MS_OK;
+}
+
+/* Sets the quota, because the cgroup is charged for tmpfs. Fails if the state cannot fit in it. */
+static int set_quota(struct memory_state_dir *dir, const struct memory_state_dir_options *options,
+                     const char **unusable_reason)
+{
+    struct stat checkpoint;
+
+    if (options->files_bytes_max == 0) {
+        return MS_OK;
+    }
+    if (options->exceeds_files_max || options->limit_bytes > options->files_bytes_max ||
+        (stat(dir->checkpoint_path, &checkpoint) == 0 &&
+         (uint64_t)checkpoint.st_size > options->files_bytes_max)) {
+        *unusable_reason = "the memory limit of the cgroup is too low";
+        (void)state_files_remove(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
+        return MS_ENOSPC;
+    }
+    dir->quota.max_bytes = options->files_bytes_max;
+    return MS_OK;
+}
+
+static int open_engine(const struct state_dir *base, const char *path, bool create,
+                       struct engine **out, struct ms_err *err)
+{
+    struct memory_state_dir *dir = (struct memory_state_dir *)base;
+    int rc = (create ? memory_engine_create : memory_engine_open)(path, dir->limit_bytes, out, err);
+
+    if (rc == MS_OK && dir->quota.max_bytes != 0) {
+        memory_engine_set_quota(*out, &dir->quota);
+    }
+    return rc;
 }
 
 static void close_state_dir(struct memory_state_dir *dir)
@@ -454,7 +359,7 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
 
     if (stopped) {
         /* If removal fails, the next startup validates whatever remains. */
-        (void)remove_content(dir->parent_fd, base->dir_fd, dir->name, NULL);
+        (void)state_files_remove(dir->parent_fd, base->dir_fd, dir->name, NULL);
     }
     close_state_dir(dir);
 }
@@ -462,7 +367,7 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
 static int memory_state_dir_create(const struct state_dir *base, const char *path,
                                    struct engine **out, struct ms_err *err)
 {
-    return memory_engine_create(path, memory_state_dir_limit_bytes(base), out, err);
+    return open_engine(base, path, true, out, err);
 }
 
 static int memory_state_dir_checkpoint(const struct state_dir *base, struct engine *engine,
@@ -499,7 +404,7 @@ static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
     }
     rc = shutdown_checkpoint_read(dir->checkpoint_path, dir->data_id, location.path, err);
     if (rc == MS_OK) {
-        rc = memory_engine_open(location.path, dir->limit_bytes, out, err);
+        rc = open_engine(&dir->base, location.path, false, out, err);
     }
     if (rc == MS_OK) {
         dir->base.from_checkpoint = true;
@@ -519,8 +424,7 @@ static int memory_state_dir_open_existing(struct state_dir *base, struct engine 
     *out = NULL;
     *invalid_reason = memory_state_dir_invalid_reason(base);
     if (*invalid_reason == NULL) {
-        int rc =
-            memory_engine_open(base->in_use.path, memory_state_dir_limit_bytes(base), out, &cause);
+        int rc = open_engine(base, base->in_use.path, false, out, &cause);
 
         if (rc != MS_ENOENT && rc != MS_ECORRUPT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, cause.sys_errno, "%s", cause.text);
@@ -561,8 +465,10 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
                    hash);
     rc = open_in(dir, options, options->memory_dir, &unusable_reason, err);
     if (rc == MS_OK) {
-        remove_leftovers(dir);
-    } else if (unusable_reason != NULL) {
+        state_files_remove_leftovers(dir->parent_fd, dir->name);
+        rc = set_quota(dir, options, &unusable_reason);
+    }
+    if (rc != MS_OK && unusable_reason != NULL) {
         close_all(dir);
         dir->fallback_reason = unusable_reason;
         dir->base.in_use.epoch = 0;

@@ -25,6 +25,10 @@ struct memory_state_dir_options {
     const char *node_dir;
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
+    /* The engine's shares of the cgroup's memory limit, or 0; see struct ms_memory_budget. */
+    uint64_t files_bytes_max;
+    uint64_t data_bytes_max;
+    bool exceeds_files_max; /* An earlier attempt showed that the state does not fit in memory. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };

@@ -52,9 +52,14 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
     action.sa_flags = SA_ONSTACK;
     (void)sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNAL_COUNT; i++) {
-        if (sigaction(signals[i], &action, &previous_actions[i]) != 0) {
+        struct sigaction previous;
+
+        if (sigaction(signals[i], &action, &previous) != 0) {
             return ms_err_set(err, MS_EIO, errno, "cannot install the handler for signal %d",
                               signals[i]);
+        }
+        if (previous.sa_handler != on_fatal_signal) { /* a second call only changes the marker */
+            previous_actions[i] = previous;
         }
     }
     return MS_OK;

@@ -22,9 +22,9 @@ struct rocks_log_options {
     size_t batch_bytes;
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;
-    unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */
-    /* If true, nothing is modified, and the store reports that it is out of disk space. */
-    bool read_only;
+    uint64_t buffer_bytes_max; /* Limit on the cache and on each write buffer, or 0 for none. */
+    unsigned background_jobs;  /* Maximum number of concurrent flushes and compactions. */
+    bool read_only;            /* Modify nothing, and report the store as out of disk space. */
 };
 
 #define ROCKS_LOG_BATCH_BYTES_MIN (UINT64_C(64) << 10)

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
+#include "common/config/memory_budget.h"
 #include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
@@ -48,6 +49,7 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
         .directory = directory,
         .batch_bytes = rocks_log_batch_bytes_for(config->max_request_bytes),
         .reserve_bytes = reserve_for(directory, ROCKS_LOG_RESERVE_BYTES),
+        .buffer_bytes_max = ms_memory_budget_of(config).rocks_log_buffer_bytes,
         .background_jobs = ROCKS_LOG_JOBS,
         .read_only = disk_dir_is_read_only(directory),
     };
@@ -81,9 +83,11 @@ static enum rocks_compression compression_of(uint32_t option)
 
 static struct rocks_tuning tuning_of(const struct ms_config *config)
 {
+    const struct ms_memory_budget budget = ms_memory_budget_of(config);
+
     return (struct rocks_tuning){
-        .cache_bytes = config->rocks_cache_bytes,
-        .write_buffer_bytes = config->rocks_write_buffer_bytes,
+        .cache_bytes = budget.rocks_cache_bytes,
+        .write_buffer_bytes = budget.rocks_write_buffer_bytes,
         .background_jobs = (unsigned)config->rocks_background_jobs,
         .bloom_bits = (unsigned)config->rocks_bloom_bits,
         .compression = compression_of(config->rocks_compression),
@@ -94,7 +98,7 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
                                struct state_dir **out, struct ms_err *err)
 {
     struct rocks_engine_options options;
-    uint64_t buffers = config->rocks_write_buffer_bytes * RESERVE_BUFFERS;
+    uint64_t buffers = tuning_of(config).write_buffer_bytes * RESERVE_BUFFERS;
 
     rocks_engine_defaults(NULL, &options);
     options.tuning = tuning_of(config);

@@ -27,7 +27,8 @@ struct v3 {
     const struct ms_status_page *status_page;
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;
-    size_t request_max; /* Maximum size of a request in its protobuf encoding. */
+    size_t request_max;      /* Maximum size of a request in its protobuf encoding. */
+    size_t decompressed_max; /* Limit on decompressed_bytes. */
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */

@@ -9,8 +9,6 @@
  * messages wait for a later iteration. Decompressing this amount takes about 20 ms.
  */
 #define ITERATION_BYTES_MAX ((size_t)8 << 20)
-/* Limit on the total decompressed size of all requests in progress. */
-#define HELD_BYTES_MAX ((size_t)256 << 20)
 
 bool decompress_may_begin(struct rpc *rpc)
 {
@@ -48,7 +46,7 @@ enum v3_error decompress_message(struct rpc *rpc, size_t max_bytes, struct v3_sp
                                    : V3_ERROR_BUSY;
     }
     v3->decompressed_in_iteration += len_bytes;
-    if (len_bytes > HELD_BYTES_MAX - v3->decompressed_bytes) {
+    if (len_bytes > v3->decompressed_max - v3->decompressed_bytes) {
         free(data);
         return V3_ERROR_BUSY;
     }

@@ -99,8 +99,8 @@ Test(config, defaults_match_the_manual)
     cr_assert_eq(config.log_level, MS_LOG_INFO);
     cr_assert_eq(config.log_format, MS_LOG_TEXT);
     cr_assert_eq(config.api_workers, 1);
-    cr_assert_eq(config.rocks_cache_bytes, 128u << 20);
-    cr_assert_eq(config.rocks_write_buffer_bytes, 16u << 20);
+    cr_assert_eq(config.rocks_cache_bytes, 0);
+    cr_assert_eq(config.rocks_write_buffer_bytes, 0);
     cr_assert_eq(config.rocks_compression, MS_ROCKSDB_LZ4);
     cr_assert_eq(config.rocks_bloom_bits, 10);
     cr_assert_eq(config.rocks_background_jobs, 2);

@@ -179,5 +179,6 @@ Test(revision_bump, revisions_never_go_backwards)
                       first + 1000 * REVISION_BUMP_PER_TERM);
         cr_assert_eq(first < REVISION_BUMP_SHORT_END, backups[i] < REVISION_BUMP_SHORT_END);
     }
+    cr_assert_eq(revision_bump_next_revision(term, backups[3]), term * REVISION_BUMP_LONG_PER_TERM);
     cr_assert_gt(revision_bump_next_revision(term, UINT64_C(1) << 52), UINT64_C(1) << 52);
 }

@@ -1,0 +1,73 @@
+#include "common/config/memory_budget.h"
+
+#include "common/kv/result_code.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+/* Memory for the processes themselves and their IPC rings, and the part of it for each apid. */
+#define BASE_BYTES (36 * MIB)
+#define APID_BYTES (12 * MIB)
+
+/* Memory that the engine's file needs in addition to its data; see storaged/memory/space.h. */
+#define ENGINE_RESERVE_BYTES (16 * MIB)
+
+/* The buffers always hold this many requests of the maximum size. */
+#define LARGEST_REQUESTS_MIN 8
+
+/* Typical memory of a connection, including its socket buffers in the kernel. */
+#define CONNECTION_BYTES (UINT64_C(64) << 10)
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Returns the memory that can be divided, or UINT64_MAX if there is no limit. */
+static uint64_t divisible_bytes(const struct ms_config *config)
+{
+    const uint64_t limit_bytes = config->cgroup_limit_bytes;
+    const uint64_t fixed_bytes = BASE_BYTES + config->api_workers * APID_BYTES;
+
+    if (limit_bytes == 0) {
+        return UINT64_MAX;
+    }
+    return max(limit_bytes - min(fixed_bytes, limit_bytes), limit_bytes / 4);
+}
+
+struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
+{
+    const uint64_t all = divisible_bytes(config);
+    const uint64_t per_apid = all / max(config->api_workers, 1);
+    const uint64_t requests_min = LARGEST_REQUESTS_MIN * config->max_request_bytes;
+    struct ms_memory_budget budget = {
+        .rocks_cache_bytes = config->rocks_cache_bytes,
+        .rocks_write_buffer_bytes = config->rocks_write_buffer_bytes,
+        .rocks_log_buffer_bytes = min(max(all / 64, MIB), 32 * MIB),
+        .recent_entries_bytes = min(all / 32, 16 * MIB),
+        .read_result_bytes = min(max(per_apid / 8, requests_min), MS_READ_BODY_MAX),
+        .requests_bytes = max(min(per_apid / 16, 256 * MIB), requests_min),
+        .responses_bytes = max(min(per_apid / 8, 256 * MIB), requests_min),
+        .watches_bytes = min(per_apid / 16, 2048 * MIB),
+        .connections = min(per_apid / CONNECTION_BYTES, 65536),
+    };
+
+    if (budget.rocks_cache_bytes == 0) {
+        budget.rocks_cache_bytes = min(max(all / 8, MIB), 128 * MIB);
+    }
+    if (budget.rocks_write_buffer_bytes == 0) {
+        budget.rocks_write_buffer_bytes = min(max(all / 64, MIB), 16 * MIB);
+    }
+    if (config->cgroup_limit_bytes != 0) {
+        /* Half is left for installing a snapshot, or for the pages that readers keep in use. */
+        const uint64_t file_bytes = all / 3;
+
+        budget.engine_files_bytes = 2 * file_bytes;
+        budget.engine_data_bytes = file_bytes - min(file_bytes / 5, ENGINE_RESERVE_BYTES);
+    }
+    return budget;
+}
