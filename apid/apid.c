@@ -77,6 +77,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .timeout_ms = rest->timeout_ms,
         .election_timeout_ms = rest->election_timeout_ms,
         .request_max = rest->body_max,
+        .txn_ops_max = MS_TXN_OPS_DEFAULT,
         .decompressed_max = http->bodies_max,
     };
     v3_init(&apid->v3);

@@ -13,9 +13,9 @@
 
 #define GROUPS_OF(count) (((count) + GROUP_OPS - 1) / GROUP_OPS)
 
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_MAX,
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + GROUP_OPS <= MS_TXN_OPS_DEFAULT,
                "a grouped patch must fit into a transaction branch");
-_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_MAX,
+_Static_assert(GROUPS_OF(PATCH_NAMES_MAX) + PATCH_NAMES_MAX <= MS_TXN_TREE_DEFAULT,
                "a grouped patch must fit into a transaction tree");
 
 struct reader {
@@ -162,7 +162,7 @@ static struct ms_op_list group(struct ms_op *ops, size_t count)
 {
     struct ms_op *groups = ops + count;
 
-    if (count <= MS_TXN_OPS_MAX) {
+    if (count <= MS_TXN_OPS_DEFAULT) {
         return (struct ms_op_list){.ops = ops, .count = count};
     }
     for (size_t i = 0; i < GROUPS_OF(count); i++) {

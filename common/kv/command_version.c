@@ -4,9 +4,11 @@ uint32_t ms_command_required_version(const struct ms_command *command, struct ms
 {
     switch (command->kind) {
     case MS_COMMAND_OP:
-        return ms_op_decode(command->body, command->body_bytes, scratch) == MS_OK
-                   ? MS_CLUSTER_VERSION_1
-                   : MS_COMMAND_VERSION_UNKNOWN;
+        if (ms_op_decode(command->body, command->body_bytes, scratch) != MS_OK) {
+            return MS_COMMAND_VERSION_UNKNOWN;
+        }
+        return ms_op_exceeds_default_limits(scratch->ops) ? MS_CLUSTER_VERSION_2
+                                                          : MS_CLUSTER_VERSION_1;
     case MS_COMMAND_PUT:
     case MS_COMMAND_DELETE:
     case MS_COMMAND_COMPACT:

@@ -267,3 +267,28 @@ Test(etcd_limits, continuous_keepalives_do_not_delay_shutdown)
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
     node_finish(&node);
 }
+
+/* Returns a transaction with `count` copies of an operation. */
+static const char *txn_of(const char *operation, size_t count)
+{
+    char *at = stpcpy(text, "{\"success\":[");
+
+    for (size_t i = 0; i < count; i++) {
+        at += sprintf(at, "{\"%s\":{\"key\":\"%04zu\"}},", operation, i);
+    }
+    (void)stpcpy(at - 1, "]}");
+    return text;
+}
+
+Test(etcd_limits, max_txn_ops_sets_the_limit)
+{
+    node_start(&node, "--max-txn-ops", "5000", "--storage", MS_ROCKSDB ? "rocksdb" : "memory",
+               NULL);
+    await("/metrics", NULL, "\nmetastore_cluster_version 2");
+    ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_delete_range", 5000)), 200);
+    ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_put", 5000)), 200);
+    ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_range", 2000)), 200);
+    ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_put", 5001)), 400);
+    cr_assert_not_null(strstr(response.body, "too many operations"), "%s", response.body);
+    node_finish(&node);
+}

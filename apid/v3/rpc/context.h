@@ -28,6 +28,7 @@ struct v3 {
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;
     size_t request_max;      /* Maximum size of a request in its protobuf encoding. */
+    size_t txn_ops_max;      /* --max-txn-ops */
     size_t decompressed_max; /* Limit on decompressed_bytes. */
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
     /* ---- internal state, initially zero ---- */

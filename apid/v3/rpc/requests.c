@@ -32,7 +32,18 @@
  */
 #define ITERATION_BATCHES_MAX 16
 
+/* Arena space for one operation and one compare of a transaction, decoded and converted. */
+#define TXN_OP_ARENA_BYTES ((size_t)1 << 10)
+
 /* ---- one request ----------------------------------------------------------------------------- */
+
+/* Returns the additional arena space for a transaction if --max-txn-ops was raised. */
+static size_t txn_arena_bytes(const struct rpc *rpc)
+{
+    return rpc->reply.call->id == V3_CALL_TXN && rpc->v3->txn_ops_max > MS_TXN_OPS_DEFAULT
+               ? MS_TXN_TREE_MAX * TXN_OP_ARENA_BYTES
+               : 0;
+}
 
 /*
  * Returns true if a learner may serve this request. As in etcd, a learner rejects most requests, so
@@ -96,7 +107,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     rpc->is_busy = true;
     rpc->has_processed = true;
     rpc->started = ms_clock_now();
-    v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes));
+    v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes) + txn_arena_bytes(rpc));
     request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
     rpc->request = request;
     if (request != NULL) {

@@ -227,7 +227,9 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
 
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
 {
-    const enum ms_result_code code = ms_op_check(&rpc->op);
+    /* The option does not apply to the transactions that other services build. */
+    const enum ms_result_code code = ms_op_check_with_limit(
+        &rpc->op, rpc->reply.call->id == V3_CALL_TXN ? rpc->v3->txn_ops_max : MS_TXN_OPS_DEFAULT);
 
     if (code != MS_RESULT_OK) {
         rpc_reject(rpc, v3_error_of_result(code));

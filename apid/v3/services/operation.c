@@ -171,8 +171,8 @@ enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_a
     struct ms_compare *compares;
     enum v3_error error = V3_ERROR_NONE;
 
-    if (count > MS_TXN_OPS_MAX || request->success.count > MS_TXN_OPS_MAX ||
-        request->failure.count > MS_TXN_OPS_MAX) {
+    if (count > MS_TXN_TREE_MAX || request->success.count > MS_TXN_TREE_MAX ||
+        request->failure.count > MS_TXN_TREE_MAX) {
         return V3_ERROR_TOO_MANY_OPS;
     }
     compares = v3_arena_alloc(arena, count * sizeof(*compares));

@@ -19,7 +19,7 @@ static bool fits(const struct batch *batch, const struct record *changes, size_t
         }
         size_bytes += changes[i].key.len_bytes + changes[i].value.len_bytes;
     }
-    return json_array_size(batch->operations) + count <= MS_TXN_OPS_MAX &&
+    return json_array_size(batch->operations) + count <= MS_TXN_OPS_DEFAULT &&
            size_bytes <= BATCH_BYTES_MAX;
 }
 

@@ -168,9 +168,9 @@ static int add_line(json_t *request, const struct line *line, struct ms_err *err
         return ms_err_set(err, MS_EUSAGE, 0, "a line must start with if, then or else");
     }
     list = json_object_get(request, part->name);
-    if (json_array_size(list) == MS_TXN_OPS_MAX) {
+    if (json_array_size(list) == MS_TXN_TREE_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "the transaction has more than %d \"%s\" lines",
-                          MS_TXN_OPS_MAX, part->token);
+                          MS_TXN_TREE_MAX, part->token);
     }
     rc = token_is(line, 0, "if") ? parse_condition(line, &item, err)
                                  : parse_operation(line, &item, err);

@@ -212,24 +212,24 @@ Test(op, operations_on_the_same_key_are_rejected)
 
 Test(op, numbers_of_operations_are_limited)
 {
-    static struct ms_op many[MS_TXN_OPS_MAX + 1];
-    static struct ms_compare compares[MS_TXN_OPS_MAX + 1];
+    static struct ms_op many[MS_TXN_OPS_DEFAULT + 1];
+    static struct ms_compare compares[MS_TXN_OPS_DEFAULT + 1];
     struct ms_op txn = {.kind = MS_OP_TXN};
     struct ms_op nested[64];
 
-    for (size_t i = 0; i <= MS_TXN_OPS_MAX; i++) {
+    for (size_t i = 0; i <= MS_TXN_OPS_DEFAULT; i++) {
         many[i] = (struct ms_op)RANGE("k", "");
         compares[i] = (struct ms_compare){.range = KEYS("k", "")};
     }
-    txn.txn.success = (struct ms_op_list){many, MS_TXN_OPS_MAX};
-    txn.txn.failure = (struct ms_op_list){many, MS_TXN_OPS_MAX};
+    txn.txn.success = (struct ms_op_list){many, MS_TXN_OPS_DEFAULT};
+    txn.txn.failure = (struct ms_op_list){many, MS_TXN_OPS_DEFAULT};
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_OK);
     round_trip(&txn);
     txn.txn.failure.count++;
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_TOO_MANY_OPS);
     txn.txn.failure.count = 0;
     txn.txn.compares = compares;
-    txn.txn.compare_count = MS_TXN_OPS_MAX + 1;
+    txn.txn.compare_count = MS_TXN_OPS_DEFAULT + 1;
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_TOO_MANY_OPS);
     /*
      * The operations of the outer transaction count toward the operation limit of a nested

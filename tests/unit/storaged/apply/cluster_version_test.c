@@ -123,3 +123,19 @@ Test(cluster_version, version_is_stored_and_never_lowered)
     MUST(apply_create(engine, &apply, err));
     cr_assert_eq(apply_cluster_version(apply), MS_CLUSTER_VERSION_2);
 }
+
+Test(cluster_version, large_transaction_stops_applying_in_version_1)
+{
+    static struct ms_op ops[MS_TXN_OPS_DEFAULT + 1];
+    static uint8_t body[8192];
+    const struct ms_op txn = {.kind = MS_OP_TXN, .txn.success = {ops, MS_TXN_OPS_DEFAULT + 1}};
+    struct ms_command command = {.kind = MS_COMMAND_OP, .body = body};
+
+    for (size_t i = 0; i < txn.txn.success.count; i++) {
+        ops[i] =
+            (struct ms_op){.kind = MS_OP_DELETE_RANGE, .range = {.key = put.key, .key_bytes = 1}};
+    }
+    command.body_bytes = ms_op_encoded_bytes(&txn);
+    ms_op_encode(&txn, body);
+    expect_stop(fixture_entry(2, &command), "log entry 2");
+}

@@ -207,16 +207,11 @@ Test(apply_op, changes_of_a_transaction_are_in_order)
 /* An invalid operation changes nothing, and its result code gives the reason. */
 static void run_rejected(struct machine *m)
 {
-    static struct ms_op many[MS_TXN_OPS_MAX + 1];
     uint64_t hash = 0;
     uint64_t after = 0;
 
     EXPECT(m, "put 2", PUT("k", "v"));
     MUST(engine_hash(m->engine, 0, &hash, err));
-    for (size_t i = 0; i <= MS_TXN_OPS_MAX; i++) {
-        many[i] = (struct ms_op)RANGE("k", "");
-    }
-    expect_txn(m, "code 12", many, MS_TXN_OPS_MAX + 1);
     fixture_apply(m->engine, m->apply,
                   &(struct ms_command){.kind = MS_COMMAND_COMPACT, .revision = 2});
     EXPECT(m, "put 3", PUT("k", "w"));
@@ -560,4 +555,40 @@ Test(apply_op, a_full_store_can_be_emptied_by_one_delete)
 {
     (void)empty_full_store(16);
     cr_assert_eq(empty_full_store(450), MS_ECOMPACTED);
+}
+
+/* Puts 4000 keys. The last transaction deletes every second one twice. */
+static void run_large_transactions(struct machine *m)
+{
+    enum {
+        KEYS = 4000
+    };
+    static char keys[KEYS][8];
+    static struct ms_op ops[KEYS];
+    struct ms_op txn = {.kind = MS_OP_TXN, .txn.success = {ops, KEYS}};
+    struct ms_store_meta meta;
+
+    fixture_apply(m->engine, m->apply,
+                  &(struct ms_command){.kind = MS_COMMAND_CLUSTER_VERSION, .cluster_version = 2});
+    for (size_t i = 0; i < KEYS; i++) {
+        (void)snprintf(keys[i], sizeof(keys[i]), "%04zu", i);
+        ops[i] = (struct ms_op){.kind = MS_OP_PUT,
+                                .range = {.key = (const uint8_t *)keys[i], .key_bytes = 4}};
+    }
+    cr_assert_eq(apply_with_seq(m, &txn, 1).code, MS_RESULT_OK);
+    ops[KEYS - 1] = ops[7];
+    cr_assert_eq(apply_with_seq(m, &txn, 2).code, MS_RESULT_DUPLICATE_KEY);
+    for (size_t i = 0; i < KEYS; i++) {
+        ops[i] = (struct ms_op){.kind = MS_OP_DELETE_RANGE,
+                                .range = {.key = (const uint8_t *)keys[i / 2 * 2], .key_bytes = 4}};
+    }
+    cr_assert_eq(apply_with_seq(m, &txn, 3).code, MS_RESULT_OK);
+    engine_meta(m->engine, &meta);
+    cr_assert_eq(meta.keys, KEYS / 2);
+    cr_assert_eq(meta.revision, 3);
+}
+
+Test(apply_op, large_transactions_apply_in_cluster_version_2)
+{
+    for_each_engine(run_large_transactions);
 }

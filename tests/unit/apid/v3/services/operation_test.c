@@ -53,8 +53,8 @@ Test(operation, operand_that_does_not_match_the_target_is_zero)
 
 Test(operation, too_many_operations_are_rejected_without_allocating)
 {
-    struct v3_request_op *ops = calloc(MS_TXN_OPS_MAX + 1, sizeof(*ops));
-    const struct v3_txn_request request = {.failure = {.items = ops, .count = MS_TXN_OPS_MAX + 1}};
+    struct v3_request_op *ops = calloc(MS_TXN_TREE_MAX + 1, sizeof(*ops));
+    const struct v3_txn_request request = {.failure = {.items = ops, .count = MS_TXN_TREE_MAX + 1}};
     const size_t before = arena.limit_bytes;
     struct ms_op op;
 
