@@ -32,6 +32,10 @@
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
 
+/* libnghttp2's default limit on the RST_STREAM frames of a client (CVE-2023-44487). */
+#define RESETS_BURST 1000
+#define RESETS_PER_S 33
+
 /* Interval between PING frames, which keep a proxy from ending idle long-lived calls. */
 #define PING_EVERY_MS 20000
 
@@ -393,7 +397,7 @@ const struct http_protocol http2_protocol = {
     .evict = evict,
 };
 
-static void set_options(nghttp2_option *option)
+static void set_options(nghttp2_option *option, uint32_t streams_max)
 {
     /*
      * Replenish flow control windows when data is consumed, not when it arrives. See
@@ -408,6 +412,8 @@ static void set_options(nghttp2_option *option)
      * connection without a GOAWAY. http2_charge() handles acknowledgment floods instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
+    /* A client may cancel all its streams at once. */
+    nghttp2_option_set_stream_reset_rate_limit(option, streams_max + RESETS_BURST, RESETS_PER_S);
 }
 
 /* Creates the connection's libnghttp2 session. Returns false if memory is exhausted. */
@@ -419,7 +425,7 @@ static bool create_session(struct http2_connection *connection)
 
     if (ok) {
         http2_stream_setup(callbacks);
-        set_options(option);
+        set_options(option, connection->server->options.streams_max);
         /* The session copies the callbacks and the options. */
         ok = nghttp2_session_server_new2(&connection->session, callbacks, connection, option) == 0;
     }

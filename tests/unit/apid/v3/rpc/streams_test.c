@@ -33,7 +33,10 @@ static void wait_for_open_calls(size_t count)
     const struct ms_instant begun = ms_clock_now();
 
     while (http_open_exchanges(fixture.apid.http) != count) {
-        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS);
+        cr_assert_lt(ms_clock_elapsed_ms(begun, ms_clock_now()), FIXTURE_TIMEOUT_MS,
+                     "%zu calls are open, not %zu", http_open_exchanges(fixture.apid.http), count);
+        cr_assert_eq(client.goaway_count, 0, "error %u with %zu open calls", client.goaway,
+                     http_open_exchanges(fixture.apid.http));
         http2_run_once(&client);
         client.log_bytes = 0;
     }
@@ -73,6 +76,7 @@ Test(streams, a_client_may_cancel_all_its_watches_at_once)
 {
     const size_t count = 1020;
 
+    fixture.bodies_max = 16 << 20;
     start(2000);
     client.body = "";
     client.body_ends = false;
