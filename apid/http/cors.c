@@ -24,7 +24,7 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 
 /*
  * Returns true if the origin's host equals the request's host, as it does for the web console. A
- * proxy may rewrite the host, so the browser's own verdict, which scripts cannot set, also counts.
+ * proxy may rewrite the host, so the browser's own decision, which scripts cannot set, also counts.
  */
 static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
 {

@@ -44,7 +44,7 @@
 #define READERS 8
 
 /* A stream whose client reads nothing for this long no longer holds back history compaction. */
-#define HOLD_STALL_MS 30000
+#define HOLD_STALL_MS 120000
 
 /* Allocation size of a watch, including its key and range end. */
 #define WATCH_BYTES(key_bytes, end_bytes) (offsetof(struct watch, data) + (key_bytes) + (end_bytes))

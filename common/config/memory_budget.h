@@ -2,7 +2,7 @@
  * Divides the memory limit of the node's cgroup among the engine, the caches and the buffers.
  *
  * Each size is a share of that limit, up to the size that a node without a limit uses. The shares
- * leave room for each other, because the kernel kills a worker if their sum exceeds the limit.
+ * leave space for each other, because the kernel kills a worker if their sum exceeds the limit.
  */
 #ifndef METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H
 #define METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H

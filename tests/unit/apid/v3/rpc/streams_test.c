@@ -1,5 +1,5 @@
 /*
- * Tests that long-lived calls leave room for other calls, and that they work behind a proxy.
+ * Tests that long-lived calls leave space for other calls, and that they work behind a proxy.
  */
 #include "tests/unit/apid/http/http2_fixture.h"
 
@@ -43,7 +43,7 @@ static void wait_for_open_calls(size_t count)
     memset(client.log, 0, sizeof(client.log));
 }
 
-Test(streams, watches_leave_room_for_renewals_and_short_calls)
+Test(streams, watches_leave_space_for_renewals_and_short_calls)
 {
     start(8);
     for (size_t open = 1; open <= 6; open++) {
