@@ -526,10 +526,20 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
     for (uint64_t i = 1; i <= 2; i++) {
         fixture_append(&f, i);
     }
-    cr_assert_eq(link_fixture_append(&f.log, ++f.seq, 3, 5), MS_OK);
     {
+        const struct ms_log_append append = {.seq = ++f.seq,
+                                             .first_index = 3,
+                                             .count = 5,
+                                             .has_hard_state = 1,
+                                             .hard_state = {.term = 1, .vote = 1}};
+        uint8_t data[256];
+        const struct log_entry put = {
+            .term = 1, .data = data, .data_bytes = (uint32_t)fixture_encode_put(3, data)};
         struct ms_log_durable durable;
 
+        cr_assert_eq(
+            link_fixture_entries(&f.log, MS_IPC_LOG_APPEND, &append, sizeof(append), 3, 5, &put),
+            MS_OK);
         link_fixture_expect(&f.log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     }
     /*
