@@ -324,8 +324,10 @@ Test(hub, a_watch_holds_history_while_its_client_reads)
     clients[0].unsent = STREAM_BYTES_MAX + 1;
     watch(&watches[0], &clients[0], "a", "", 5, 0);
     cr_assert_eq(published_hold(), 4);
-    clients[0].stream.progressed_at.ns = ms_clock_now().ns - HOLD_STALL_MS * MS_CLOCK_NS_PER_MS;
-    cr_assert_eq(published_hold(), fake.revision, "a client that does not read holds nothing");
+    hold_update(fixture.apid.watches, ms_clock_add_ms(ms_clock_now(), HOLD_STALL_MS));
+    store_pump(fixture.apid.store, ms_clock_now());
+    cr_assert_eq(ms_metrics_own_history_hold(fixture.apid.watches->options.metrics), fake.revision,
+                 "a client that does not read holds nothing");
     clients[0].unsent--;
     cr_assert_eq(published_hold(), 4);
     clients[0].unsent = 0;
