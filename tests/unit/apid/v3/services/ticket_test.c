@@ -47,7 +47,8 @@ static void apply(struct ms_op_id id, const struct ms_kv *keys, size_t count)
     ms_result_writer_fini(&body);
 }
 
-/* Completes the write of the call's key, which then has mod revision 9 and is first in the queue. */
+/* Completes the write of the call's key, which then has mod revision 9 and is first in the queue.
+ */
 static void apply_write(struct ms_op_id id, uint64_t create_revision)
 {
     const struct ms_kv own = {.key = (const uint8_t *)"l/1",
