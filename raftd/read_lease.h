@@ -80,10 +80,7 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records the lease guarantee from a voter's heartbeat response. The guarantee is the time for
- * which that voter will not vote for another node. The Raft core does not report which responses
- * formed the quorum for a renewal request. Each guarantee is therefore applied as a limit to all
- * outstanding renewal requests.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core does not report which voters confirmed a renewal of the leader lease. Every pending renewal therefore extends the lease by no more than the shortest promise.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 
