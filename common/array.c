@@ -14,6 +14,7 @@ int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_byte
 {
     size_t count = *capacity > 0 ? *capacity : (INITIAL_BYTES + item_bytes - 1) / item_bytes;
     void *array;
+    void *grown;
 
     if (wanted > SIZE_MAX / 2) {
         return MS_ENOMEM;
@@ -23,11 +24,11 @@ int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_byte
     }
     /* The caller's pointer can have any object type, so it is accessed as bytes. */
     memcpy(&array, items, sizeof(array));
-    array = reallocarray(array, count, item_bytes);
-    if (array == NULL) {
+    grown = reallocarray(array, count, item_bytes);
+    if (grown == NULL) {
         return MS_ENOMEM;
     }
-    memcpy(items, &array, sizeof(array));
+    memcpy(items, &grown, sizeof(grown));
     *capacity = count;
     return MS_OK;
 }

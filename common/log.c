@@ -153,7 +153,9 @@ static void put_escaped(struct line *line, const char *text)
             (void)snprintf(escape, sizeof(escape), "\\x%02x", (unsigned)(uint8_t)*text);
             put_text(line, escape);
         } else {
-            put(line, escape, ms_json_escape(text, len_bytes, MS_JSON_TERMINAL, escape));
+            const size_t escape_bytes = ms_json_escape(text, len_bytes, MS_JSON_TERMINAL, escape);
+
+            put(line, escape, escape_bytes);
         }
         text += len_bytes;
     }
