@@ -1,5 +1,7 @@
 #include "apid/store/view.h"
 
+#include <string.h>
+
 #include "apid/store/private.h"
 #include "common/kv/kv_reader.h"
 #include "common/kv/read_txn.h"
@@ -37,6 +39,8 @@ void view_close(struct view *view)
         view->db = NULL;
     }
     ms_result_writer_fini(&view->result);
+    /* After a repair, the same revision can have different counts. */
+    memset(&view->scheduler.counts, 0, sizeof(view->scheduler.counts));
 }
 
 bool view_is_open(const struct view *view)
