@@ -80,7 +80,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core does not report which voters confirmed a renewal of the leader lease. Every pending renewal therefore extends the lease by no more than the shortest promise.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
+ * does not report which voters confirmed a renewal of the leader lease. Every pending renewal
+ * therefore extends the lease by no more than the shortest promise.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

@@ -49,7 +49,8 @@
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
- * After large deletes, storaged reclaims disk space by writing a snapshot (memory engine) or by starting a manual compaction (RocksDB). It does so when disk usage exceeds
+ * After large deletes, storaged reclaims disk space by writing a snapshot (memory engine) or by
+ * starting a manual compaction (RocksDB). It does so when disk usage exceeds
  * DISK_BUDGET_SHRUNK_FACTOR times the remaining state plus DISK_BUDGET_SHRUNK_BYTES.
  */
 #define DISK_BUDGET_SHRUNK_FACTOR 3

@@ -1,8 +1,9 @@
 /*
- * History compactor: proposes the compactions that storaged/retention.h decides on. It logs and counts each compaction that happens early because space is low.
+ * History compactor: proposes the compactions that storaged/retention.h decides on. It logs and
+ * counts each compaction that happens early because space is low.
  *
- * Only the leader compacts expired history. Members can have different disk and memory limits, so any member may
- * propose a compaction when it is short of space.
+ * Only the leader compacts expired history. Members can have different disk and memory limits, so
+ * any member may propose a compaction when it is short of space.
  */
 #ifndef METASTORE_STORAGED_HISTORY_COMPACTOR_H
 #define METASTORE_STORAGED_HISTORY_COMPACTOR_H

@@ -1,5 +1,6 @@
 /*
- * Reads and writes the quarantine file, and saves a diverged state for the operator. quarantine.h describes the steps and the format.
+ * Reads and writes the quarantine file, and saves a diverged state for the operator. quarantine.h
+ * describes the steps and the format.
  */
 #include "storaged/recovery/quarantine.h"
 

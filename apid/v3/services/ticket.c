@@ -20,7 +20,7 @@ struct ticket {
     struct rpc *rpc; /* NULL once the call has ended. */
     struct ticket_options options;
     struct ms_key_range key;
-    uint64_t mod_revision; /* Mod revision of the key after the last ticket_write(). */
+    struct ticket_position position; /* The result of the last ticket_write(). */
     bool must_withdraw;
     bool is_pending;                /* The store holds `proposal`. */
     struct ms_queue_node abandoned; /* Link in v3->abandoned_tickets once the call has ended. */
@@ -110,7 +110,7 @@ static void withdraw(struct ticket *ticket)
         return;
     }
     ticket->compares[0] = (struct ms_compare){
-        .target = MS_COMPARE_MOD, .range = ticket->key, .number = ticket->mod_revision};
+        .target = MS_COMPARE_MOD, .range = ticket->key, .number = ticket->position.mod_revision};
     ticket->ops[0] = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .range = ticket->key};
     ticket->txn = (struct ms_op){
         .kind = MS_OP_TXN,
@@ -180,7 +180,7 @@ static uint64_t *granted_revision(const struct ticket *ticket)
 void ticket_grant(struct ticket *ticket)
 {
     ticket->must_withdraw = false;
-    *granted_revision(ticket) = ticket->mod_revision;
+    *granted_revision(ticket) = ticket->position.mod_revision;
 }
 
 /* Decodes the result of ticket_write(). Returns false if the result is malformed. */
@@ -197,11 +197,29 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
     if (count == 2) {
         *out = (struct ticket_position){.create_revision = found[0].create_revision,
                                         .mod_revision = found[0].mod_revision,
+                                        .version = found[0].version,
                                         .revision = txn->revision,
                                         .is_first =
                                             found[0].create_revision == found[1].create_revision};
     }
     return count == 2;
+}
+
+/*
+ * Returns true if the ticket's write directly followed a write of the same key that is waiting to
+ * be withdrawn. That withdrawal will fail its compare, so this ticket must delete the key instead.
+ */
+static bool replaces_abandoned_write(const struct ticket *ticket)
+{
+    MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
+        /* A ticket's write creates only one key, so the create revision identifies the key. */
+        if (other->must_withdraw &&
+            other->position.create_revision == ticket->position.create_revision &&
+            other->position.version + 1 == ticket->position.version) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void on_written(void *ctx, const struct store_result *result)
@@ -217,11 +235,12 @@ static void on_written(void *ctx, const struct store_result *result)
         error = V3_ERROR_FAILED;
     }
     if (error == V3_ERROR_NONE) {
-        ticket->mod_revision = position.mod_revision;
+        ticket->position = position;
         /* If the key was already first, the client may hold the lock through an earlier call. */
         ticket->must_withdraw =
             (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0 &&
-            (!position.is_first || position.create_revision == position.mod_revision);
+            (!position.is_first || position.create_revision == position.mod_revision ||
+             replaces_abandoned_write(ticket));
     }
     if (rpc == NULL) {
         withdraw(ticket);

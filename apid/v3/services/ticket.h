@@ -26,6 +26,7 @@ struct ticket;
 struct ticket_position {
     uint64_t create_revision;
     uint64_t mod_revision;
+    uint64_t version;
     uint64_t revision; /* The store's revision. */
     bool is_first;
 };

@@ -47,8 +47,7 @@ static void apply(struct ms_op_id id, const struct ms_kv *keys, size_t count)
     ms_result_writer_fini(&body);
 }
 
-/* Completes the write of the call's key, which then has mod revision 9 and is first in the queue.
- */
+/* Completes the write of the call's key, which is then first in the queue at mod revision 9. */
 static void apply_write(struct ms_op_id id, uint64_t create_revision)
 {
     const struct ms_kv own = {.key = (const uint8_t *)"l/1",
@@ -123,6 +122,31 @@ Test(ticket, a_lock_that_an_earlier_call_may_hold_is_not_released)
         fixture_run_once();
         cr_assert_eq(ms_link_receive(&fixture.raftd, &message), MS_EAGAIN);
     }
+}
+
+Test(ticket, a_retry_that_is_also_abandoned_withdraws_the_key)
+{
+    const struct ms_op_id first = give_up_while_writing();
+    const int fd = fixture_connect(fixture.port);
+    struct ms_kv own = {.key = (const uint8_t *)"l/1",
+                        .key_bytes = 3,
+                        .create_revision = 8,
+                        .mod_revision = 8,
+                        .version = 1};
+    struct ms_op_id second;
+    struct ms_op_id outdated_withdrawal;
+
+    fixture_send(fd, LOCK_REQUEST);
+    second = next_proposal(first.seq);
+    (void)close(fd);
+    await_abandoned(2);
+    apply(first, (const struct ms_kv[]){own, own}, 2);
+    outdated_withdrawal = next_proposal(second.seq);
+    own.mod_revision = 9;
+    own.version = 2;
+    apply(second, (const struct ms_kv[]){own, own}, 2);
+    (void)expect_withdrawal(outdated_withdrawal);
+    v3_fini(&fixture.apid.v3);
 }
 
 Test(ticket, a_write_that_timed_out_is_resent_and_then_withdrawn)
