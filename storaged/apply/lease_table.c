@@ -12,9 +12,8 @@
 #include "common/le.h"
 #include "common/queue.h"
 
-#define LEASE_NAME_BYTES    9
-#define LEASE_VALUE_BYTES   32
-#define ATTACHED_NAME_BYTES 21
+#define LEASE_NAME_BYTES  9
+#define LEASE_VALUE_BYTES 32
 
 struct lease_table {
     struct ms_hash_table by_id;
@@ -99,11 +98,11 @@ static void lease_name(uint64_t id, uint8_t dst[LEASE_NAME_BYTES])
     ms_be_put_u64(dst + 1, id);
 }
 
-static void attached_name(const struct ms_kv *kv, uint8_t dst[ATTACHED_NAME_BYTES])
+static void attached_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_NAME_BYTES])
 {
     dst[0] = ENGINE_RECORD_ATTACHED;
     ms_be_put_u64(dst + 1, kv->lease);
-    ms_be_put_u64(dst + 9, kv->mod_revision);
+    ms_be_put_u64(dst + LEASE_ATTACHMENT_REVISION_OFFSET, kv->mod_revision);
     ms_be_put_u32(dst + 17, kv->sub);
 }
 
@@ -224,7 +223,7 @@ int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, u
 
 int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err)
 {
-    uint8_t name[ATTACHED_NAME_BYTES];
+    uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
 
     assert(kv->lease != 0);
     attached_name(kv, name);
@@ -233,7 +232,7 @@ int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_
 
 int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_err *err)
 {
-    uint8_t name[ATTACHED_NAME_BYTES];
+    uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
 
     assert(kv->lease != 0);
     attached_name(kv, name);
@@ -298,7 +297,8 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
     const struct key_scan *scan = ctx;
     struct ms_kv kv = {.key = value, .key_bytes = value_bytes};
 
-    if (name_bytes != ATTACHED_NAME_BYTES || value_bytes == 0 || value_bytes > MS_KEY_BYTES_MAX) {
+    if (name_bytes != LEASE_ATTACHMENT_NAME_BYTES || value_bytes == 0 ||
+        value_bytes > MS_KEY_BYTES_MAX) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease attachment record");
     }
     kv.lease = ms_be_get_u64(name + 1);
@@ -313,7 +313,7 @@ int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history
 {
     const struct ms_kv first = {.lease = id, .mod_revision = from->revision, .sub = from->sub};
     struct key_scan scan = {visit, ctx};
-    uint8_t name[ATTACHED_NAME_BYTES];
+    uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
     const struct engine_record_range range = {
         .from = name, .from_bytes = sizeof(name), .prefix_bytes = LEASE_NAME_BYTES};
     int rc;

@@ -37,6 +37,10 @@
 
 #define LEASE_RECORD_FORMAT 1
 
+/* Size of an attachment record's name, and the offset of the mod revision in that name. */
+#define LEASE_ATTACHMENT_NAME_BYTES      21
+#define LEASE_ATTACHMENT_REVISION_OFFSET 9
+
 /* Maximum number of leases. The limit bounds memory use and startup time. */
 #define LEASES_MAX 1000000
 

@@ -8,12 +8,15 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "common/be.h"
 #include "common/config/config.h"
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
 #include "storaged/apply/apply.h"
+#include "storaged/apply/lease_table.h"
 #include "storaged/apply/revision_bump.h"
 #include "storaged/disk/dir.h"
 #include "storaged/memory/engine.h"
@@ -60,11 +63,20 @@ static uint64_t shifted_revision(const struct replay *replay, uint64_t revision)
 static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                           size_t value_bytes, struct ms_err *err)
 {
-    const struct engine_sink *next = &((const struct replay *)ctx)->next;
+    const struct replay *replay = ctx;
+    uint8_t shifted[LEASE_ATTACHMENT_NAME_BYTES];
 
-    return snapshot_log_suffix_is_record(name)
-               ? MS_OK
-               : next->record(next->ctx, name, name_bytes, value, value_bytes, err);
+    if (snapshot_log_suffix_is_record(name)) {
+        return MS_OK;
+    }
+    /* A lease attachment is named after the key's mod revision, so both must shift together. */
+    if (name[0] == ENGINE_RECORD_ATTACHED && name_bytes == sizeof(shifted)) {
+        uint8_t *revision = shifted + LEASE_ATTACHMENT_REVISION_OFFSET;
+
+        name = memcpy(shifted, name, sizeof(shifted));
+        ms_be_put_u64(revision, shifted_revision(replay, ms_be_get_u64(revision)));
+    }
+    return replay->next.record(replay->next.ctx, name, name_bytes, value, value_bytes, err);
 }
 
 static int forward_key(void *ctx, const uint8_t *key, size_t key_bytes,

@@ -172,6 +172,27 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
     node_finish(&node);
 }
 
+/* Replayed writes get new revisions, and their lease attachments must follow. */
+Test(survivor, lease_of_a_replayed_key_can_be_revoked)
+{
+    char survivor[FILES_PATH_BYTES];
+
+    node_start(&node, NULL);
+    ASSERT_STATUS(send_with("POST", "/v3/lease/grant", "{\"ID\":7,\"TTL\":600}", NULL), 200);
+    ASSERT_STATUS(send_with("POST", "/v3/kv/put", "{\"key\":\"L2s=\",\"lease\":7}", NULL), 200);
+    node_stop(&node);
+    files_path(survivor, sizeof(survivor), "%s/old", node.dir);
+    cr_assert_eq(rename(node.data_dir, survivor), 0);
+    files_path(survivor, sizeof(survivor), "%s/old/1", node.dir);
+    cr_assert_eq(RUN(node_ctl(), "restore", survivor, "--data-dir", node.data_dir), 0, "%s", out);
+    cr_assert_not_null(strstr(out, "were recovered from the log"), "%s", out);
+    node_start(&node, NULL);
+    ASSERT_STATUS(http_get(client, "/k", &response), 200);
+    ASSERT_STATUS(send_with("POST", "/v3/lease/revoke", "{\"ID\":7}", NULL), 200);
+    ASSERT_STATUS(http_get(client, "/k", &response), 404);
+    node_finish(&node);
+}
+
 /* ---- interrupted replays ---- */
 
 static char survivor_dir[FILES_PATH_BYTES];
