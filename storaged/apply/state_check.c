@@ -32,7 +32,7 @@ static void weigh_hash(const struct ms_check *latest, uint64_t hash,
     for (size_t i = 0; i < latest->count; i++) {
         const struct ms_check_member *member = &latest->members[i];
 
-        members += agrees(member, hash);
+        members += agrees(member, hash) && !has_flag(member, MS_CHECK_COPY);
         if (!has_flag(member, MS_CHECK_VOTER)) {
             continue;
         }

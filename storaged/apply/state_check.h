@@ -29,7 +29,7 @@ struct state_decision {
     bool is_complete;  /* every voter has reported */
     bool has_conflict; /* two voters disagree, and the decision is not conclusive */
     uint64_t hash;     /* the majority's hash, if the decision is conclusive */
-    size_t agreeing;   /* number of members with that hash, including learners */
+    size_t agreeing;   /* number of voters and learners with that hash that are not copies */
 };
 
 struct state_check {

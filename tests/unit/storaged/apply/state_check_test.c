@@ -158,3 +158,12 @@ Test(state_check, cost_of_a_hash_is_remembered_while_the_member_is_still_hashing
     begin(3, 0);
     cr_assert_eq(check.latest.members[2].cpu_ms, 400);
 }
+
+Test(state_check, a_copy_of_the_sole_voter_does_not_confirm_it)
+{
+    begin(1, 2);
+    report(1, BAD);
+    report_copy(2, BAD);
+    report(3, GOOD);
+    cr_assert_eq(check.decision.agreeing, 1);
+}
