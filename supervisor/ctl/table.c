@@ -84,8 +84,8 @@ const struct ctl_command ctl_commands[] = {
      "lock until SIGINT or SIGTERM. If the lease (10 s by default) cannot be\nrenewed, COMMAND "
      "gets SIGTERM, then SIGKILL when the lease may have expired.\nCOMMAND receives "
      "METASTORECTL_KEY and METASTORECTL_REVISION. The revision\nincreases with each new "
-     "holder. The lock is compatible with etcdctl lock. It is held until COMMAND's\n"
-     "whole process group has exited, and signals are forwarded to that group.\n  metastorectl lock /locks/backup "
+     "holder. The lock is compatible with etcdctl lock. It is\n"
+     "held until COMMAND's whole process group has exited, and signals are forwarded\nto that group.\n  metastorectl lock /locks/backup "
      "--wait 0 -- ./backup.sh\n",
      .run_data = ctl_lock},
     {{"elect", NULL, 1, 2, "elect NAME [VALUE [-- COMMAND]]", LOCK_OPTIONS | OPTION(FOLLOW),
