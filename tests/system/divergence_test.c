@@ -281,7 +281,7 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
     put_value();
     wait_confirmed();
     files_path(path, sizeof(path), "%s/quarantine", node_at(at)->node_dir);
-    if (!halt_init(&halt, node_at(at)->pid, is_quarantined, path)) {
+    if (!halt_init(&halt, admin_worker(node_at(at), "storaged").pid, is_quarantined, path)) {
         finish();
         cr_skip_test("ptrace is not permitted");
     }
