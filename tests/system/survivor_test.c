@@ -309,7 +309,7 @@ static void kill_restore_at(const struct stage *stage)
     cr_assert_eq(kill(pid, SIGKILL), 0);
     cr_assert_eq(wait_for(pid), 128 + SIGKILL);
     cr_assert(node_wait_gone(halt.tracer, NODE_DEADLINE_MS),
-              "the offline helper process is still running");
+              "the storage subprocess is still running");
     halt_fini(&halt);
 }
 

@@ -3,30 +3,56 @@
  */
 #include "tests/unit/raftd/node_fixture.h"
 
+/* Restarts raftd with a membership change at the end of its log. Returns the entry's index. */
+static raft_index restart_with_change(struct world *world, const uint8_t *data, size_t len_bytes)
+{
+    const struct ms_ipc_entry change = {.index = world->store.last + 1,
+                                        .term = world->store.hard.term,
+                                        .type = MS_ENTRY_CONF_CHANGE,
+                                        .len_bytes = (uint32_t)len_bytes};
+
+    raftd_node_destroy(world->node);
+    store_put_entry(&world->store, &change, data);
+    world_create_node(world);
+    world_start_store(world);
+    return change.index;
+}
+
 /*
  * A rebuild of the state machine stops at any membership change that has no configuration record in
  * the log. Every membership change therefore needs such a record, even a change that has no effect.
  */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
-    static const uint8_t nonsense[4] = {0xff, 0xff, 0xff, 0xff};
+    const struct raft_conf_change remove_last_voter = {
+        .v1 = true, .count = 1, .changes = {{.type = RAFT_REMOVE_MEMBER, .id = 1}}};
     struct world *world = world_create_leader();
     struct fake_store *store = &world->store;
-    struct ms_ipc_entry change = {
-        .term = store->hard.term, .type = MS_ENTRY_CONF_CHANGE, .len_bytes = sizeof(nonsense)};
     struct ms_conf_state conf;
+    uint8_t data[64];
+    size_t len_bytes;
+    raft_index index;
 
-    raftd_node_destroy(world->node);
-    change.index = store->last + 1;
-    store_put_entry(store, &change, nonsense);
-    world_create_node(world);
-    world_start_store(world);
+    cr_assert_eq(raft_conf_change_encode(&remove_last_voter, data, sizeof(data), &len_bytes),
+                 MS_OK);
+    index = restart_with_change(world, data, len_bytes);
     world_settle(world);
-    cr_assert_gt(store->applied, change.index);
-    cr_assert_eq(store->conf.index, change.index);
+    cr_assert_gt(store->applied, index);
+    cr_assert_eq(store->conf.index, index);
     cr_assert_eq(ms_conf_state_decode(store->conf.bytes, store->conf.len_bytes, &conf), MS_OK);
     cr_assert_eq(conf.member_count, 1);
     cr_assert_eq(world_status(world).member_count, 1);
+    world_destroy(world);
+}
+
+Test(node_restart, change_in_an_unknown_format_stops_the_node)
+{
+    static const uint8_t unknown[4] = {0xff, 0xff, 0xff, 0xff};
+    struct world *world = world_create_leader();
+    const raft_index index = restart_with_change(world, unknown, sizeof(unknown));
+
+    cr_assert_eq(world_try_settle(world), MS_EVERSION);
+    cr_assert_lt(world->store.applied, index);
     world_destroy(world);
 }
 

@@ -129,7 +129,7 @@ Test(offline, requests_run_sequentially)
 Test(offline, helper_death_is_reported)
 {
     cr_assert_eq(run("die"), MS_EPEER);
-    cr_assert_not_null(strstr(err.text, "helper process died"), "%s", err.text);
+    cr_assert_not_null(strstr(err.text, "storage subprocess died"), "%s", err.text);
 }
 
 Test(offline, malformed_message_is_rejected)
