@@ -267,21 +267,27 @@ Test(divergence, nothing_is_overwritten_without_a_majority)
     finish();
 }
 
+/*
+ * Returns true once the member at position *ctx is quarantined and the others list its alarm. The
+ * quarantine can begin before the member's hash, which raises the alarm, has been committed.
+ */
 static bool is_quarantined(const void *ctx)
 {
-    return access(ctx, F_OK) == 0;
+    const size_t at = *(const size_t *)ctx;
+    char path[FILES_PATH_BYTES];
+
+    files_path(path, sizeof(path), "%s/quarantine", node_at(at)->node_dir);
+    return files_exist(path) && lists_alarm(next_of(at), true);
 }
 
 Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
 {
     const size_t at = next_of(cluster_begin(on_memory));
-    char path[FILES_PATH_BYTES];
     struct halt halt;
 
     put_value();
     wait_confirmed();
-    files_path(path, sizeof(path), "%s/quarantine", node_at(at)->node_dir);
-    if (!halt_init(&halt, admin_worker(node_at(at), "storaged").pid, is_quarantined, path)) {
+    if (!halt_init(&halt, admin_worker(node_at(at), "storaged").pid, is_quarantined, &at)) {
         finish();
         cr_skip_test("ptrace is not permitted");
     }
