@@ -358,7 +358,7 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
     node_finish(&node);
 }
 
-Test(supervise, sigint_is_an_graceful_stop)
+Test(supervise, sigint_is_a_graceful_stop)
 {
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
