@@ -11,7 +11,8 @@ here=$(dirname "$0")
 replayer=$here/replay.py
 known=$here/../data/etcd/known-differences
 ports=$here/free_ports.py
-groups="kv txn lease watch compaction maintenance cluster malformed probe lock-election"
+engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
+groups="lease kv txn watch compaction maintenance cluster malformed probe lock-election"
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 
@@ -29,28 +30,26 @@ replay() (
         kill -0 "$node" 2>/dev/null || break
         sleep 0.1
     done
-    # The recording contains leases with a TTL of two seconds. Starting the other nodes could slow
-    # this one down enough for those leases to expire early, so wait until all nodes have started.
-    touch "$here/started"
-    for _ in $(seq 300); do
-        started=("$work"/*/started)
-        [ ${#started[@]} -lt "$node_count" ] || break
-        sleep 0.2
-    done
     python3 "$replayer" --url "http://127.0.0.1:$port" --group "$group" >"$here/out" 2>&1
     grep -q ' passed, ' "$here/out" || { echo "$group/did-not-run"; cat "$here/log" "$here/out" >&2; }
     sed -n 's/^FAIL \([^ ]*\) .*/\1/p' "$here/out"
 ) >"$work/$1-$2.differ"
 
-# The groups run in parallel, because they mostly wait for watch events and lease expiry.
-engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
-node_count=$(($(wc -w <<<"$engines") * $(wc -w <<<"$groups")))
-for storage in $engines; do
-    for group in $groups; do
-        replay "$storage" "$group" &
+# Replays the given groups on every engine, and waits for them. They run in parallel, because they
+# mostly wait for watch events.
+replay_groups() {
+    for storage in $engines; do
+        for group in "$@"; do
+            replay "$storage" "$group" &
+        done
     done
-done
-wait
+    wait
+}
+
+# The lease group sends several requests within a TTL of two seconds. It runs by itself, because the
+# load of the other groups could delay those requests until the lease has expired.
+replay_groups lease
+replay_groups ${groups#lease }
 
 status=0
 for storage in $engines; do
