@@ -14,6 +14,13 @@
 /* Maximum number of pages of new events read per event loop iteration. */
 #define PAGES_PER_ITERATION 4
 
+/*
+ * Size of the events after which an event loop iteration stops sending. Each watch gets its own
+ * encoded copy of an event, so one large event can cause hundreds of megabytes of work. Doing that
+ * work at once could make the supervisor consider apid hung.
+ */
+#define SEND_BYTES_PER_ITERATION ((size_t)8 << 20)
+
 static const uint8_t end_of_all[] = {0};
 
 /* ---- matching ---- */
@@ -381,8 +388,9 @@ void watch_pump(struct watch_hub *hub, struct ms_instant now)
 void watch_send(struct watch_hub *hub)
 {
     const bool has_new_events = hub->commit_at.ns != 0 && !ms_queue_is_empty(&hub->ready);
+    size_t sent_bytes = 0;
 
-    while (messages_send_next(hub)) {
+    while (sent_bytes < SEND_BYTES_PER_ITERATION && messages_send_next(hub, &sent_bytes)) {
     }
     if (has_new_events) {
         ms_metrics_observe(hub->options.metrics, MS_HISTOGRAM_WATCH_DELAY,
@@ -412,7 +420,8 @@ int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)
     if (hub->unsynced_hold != UINT64_MAX && hub->hold_scan_at.ns < due.ns) {
         due = hub->hold_scan_at;
     }
-    if (due.ns <= now.ns || (hub->is_ready && !ms_queue_is_empty(&hub->waiting))) {
+    if (due.ns <= now.ns || !ms_queue_is_empty(&hub->ready) ||
+        (hub->is_ready && !ms_queue_is_empty(&hub->waiting))) {
         return 0;
     }
     /* Round up, so that the timer never fires early. */

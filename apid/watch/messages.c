@@ -213,7 +213,7 @@ static void send_message(struct watch_hub *hub, const struct message *message)
     }
 }
 
-bool messages_send_next(struct watch_hub *hub)
+bool messages_send_next(struct watch_hub *hub, size_t *sent_bytes)
 {
     struct ms_queue_node *node = ms_queue_first(&hub->ready);
     struct message *message;
@@ -223,6 +223,7 @@ bool messages_send_next(struct watch_hub *hub)
     }
     message = MS_CONTAINER_OF(node, struct message, node);
     unqueue(message);
+    *sent_bytes += message->bytes;
     hub->sending = message->stream;
     send_message(hub, message);
     hub->sending = NULL;

@@ -309,8 +309,11 @@ void message_truncate(struct message *message, size_t count);
 /* Appends the message to the queue of messages that are ready to send. */
 void message_ready(struct message *message);
 
-/* Sends the first ready message. Returns false if no message is ready. */
-bool messages_send_next(struct watch_hub *hub);
+/*
+ * Sends the first ready message, and adds the size of its events to *sent_bytes. Returns false if
+ * no message is ready.
+ */
+bool messages_send_next(struct watch_hub *hub, size_t *sent_bytes);
 
 /* Discards a stream's queued messages for watch `id`, or for all watches if id is WATCH_ALL. */
 void messages_discard(struct watch_stream *stream, int64_t id);

@@ -231,7 +231,10 @@ void watch_drain(struct watch_hub *hub);
 /* Starts the next history reads. Call it once per event loop iteration, before store_pump(). */
 void watch_pump(struct watch_hub *hub, struct ms_instant now);
 
-/* Delivers the queued messages. Call it once per event loop iteration, after store_pump(). */
+/*
+ * Delivers queued messages in order, up to a size limit. The remaining messages wait for the next
+ * call. Call it once per event loop iteration, after store_pump().
+ */
 void watch_send(struct watch_hub *hub);
 
 /* Returns the milliseconds until watch_pump() has work to do, or -1 if no work is scheduled. */
