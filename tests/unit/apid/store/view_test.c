@@ -207,3 +207,36 @@ Test(view, reopens_only_when_the_epoch_changes)
     memcpy(memory.directory, first, sizeof(first));
     memory_remove();
 }
+
+/* Creates a store with one key for each of the letters, and opens it with the given epoch. */
+static void open_store_of(struct view *view, const char *letters, uint64_t epoch)
+{
+    struct ms_err err;
+
+    memory_create();
+    for (; *letters != '\0'; letters++) {
+        (void)memory_put((const char[]){'/', *letters, '\0'}, "v", 1);
+    }
+    memory_close_writer();
+    cr_assert_eq(view_open(view, memory.directory, epoch, &err), MS_OK, "%s", err.text);
+    memory_remove();
+}
+
+/* The two stores are at the same revision, as a diverged store and its repaired copy can be. */
+Test(view, counts_of_a_replaced_store_are_forgotten)
+{
+    struct ms_op op = range_of("/a", "/m");
+    struct view view = {0};
+
+    open_store_of(&view, "abcdefgh", 1);
+    op.get.limit = 1;
+    read_op(&view, &op);
+    cr_assert_eq(got.op.keys, 8);
+    cr_assert_gt(view.scheduler.counts.used, 0, "the count of the next page must be cached");
+    open_store_of(&view, "abcdewxy", 2);
+    op = range_of("/b", "/m");
+    op.get.limit = 1;
+    read_op(&view, &op);
+    cr_assert_eq(got.op.keys, 4);
+    view_close(&view);
+}
