@@ -216,7 +216,7 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
  */
 static int map_apply_times(struct process *process, struct ms_err *err)
 {
-    int fd = ms_worker_stored_fd(process->worker);
+    int fd = ms_worker_stored_fd(process->worker, MS_STORED_APPLY_TIMES);
     int rc;
 
     if (fd >= 0 && ms_worker_identity(process->worker)->previous_end != MS_END_CRASHED) {
@@ -224,7 +224,7 @@ static int map_apply_times(struct process *process, struct ms_err *err)
     }
     rc = ms_shm_create("metastore-apply-times", sizeof(struct apply_times), "", 0, &fd, err);
     if (rc == MS_OK) {
-        ms_worker_store_fd(process->worker, fd);
+        ms_worker_store_fd(process->worker, MS_STORED_APPLY_TIMES, fd);
         rc = ms_shm_map(fd, sizeof(struct apply_times), true, &process->apply_times, err);
         (void)close(fd);
     }

@@ -156,6 +156,20 @@ static void on_reloaded(struct supervisor *s, struct worker *worker, const void 
     reload_on_response(s, worker, &response);
 }
 
+static void on_store_fd(struct worker *worker, const void *payload, int fd)
+{
+    struct ms_control_stored_fd stored;
+
+    memcpy(&stored, payload, sizeof(stored));
+    if (stored.kind >= MS_STORED_COUNT) {
+        ms_file_close(fd);
+        on_protocol_error(worker, "STORE_FD has an unknown kind");
+        return;
+    }
+    ms_file_close(worker->stored_fds[stored.kind]);
+    worker->stored_fds[stored.kind] = fd;
+}
+
 static void on_message(struct supervisor *s, struct worker *worker,
                        const struct ms_control_message *message)
 {
@@ -197,8 +211,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
         on_snapshot_failed(s, worker, message->payload);
         break;
     case MS_CONTROL_STORE_FD:
-        ms_file_close(worker->stored_fd);
-        worker->stored_fd = message->fds[0];
+        on_store_fd(worker, message->payload, message->fds[0]);
         break;
     case MS_CONTROL_WELCOME:
     case MS_CONTROL_STATUS_PAGE:

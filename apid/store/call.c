@@ -96,12 +96,20 @@ void call_expire_due(struct store *store, struct ms_instant now)
 
 void call_fail_all(struct store *store)
 {
-    struct ms_heap_node *first;
+    bool has_failed_any;
 
-    while ((first = ms_heap_first(&store->deadlines)) != NULL) {
-        struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
-        const enum store_status status = call->kind->timeout_status;
+    /* Failing a call reorders the heap, so a single pass can miss calls. */
+    do {
+        has_failed_any = false;
+        for (size_t i = 0; i < store->deadlines.count; i++) {
+            struct store_call *call =
+                MS_CONTAINER_OF(store->deadlines.nodes[i], struct store_call, timer);
+            const enum store_status status = call->kind->timeout_status;
 
-        call_fail(call, status == STORE_READ_TIMEOUT ? STORE_HALTED : status);
-    }
+            if (call->kind->outlasts_halt == NULL || !call->kind->outlasts_halt(call)) {
+                call_fail(call, status == STORE_READ_TIMEOUT ? STORE_HALTED : status);
+                has_failed_any = true;
+            }
+        }
+    } while (has_failed_any);
 }

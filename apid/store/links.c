@@ -89,11 +89,13 @@ static bool get_private_payload(struct store *store, const struct ms_ipc_message
 
 static void set_halt(struct store *store, enum ms_outage halt)
 {
-    const bool is_new = store->halt != halt;
+    const bool was_corrupt = store->halt == MS_OUTAGE_CORRUPT;
 
     store->halt = halt;
-    if (is_new && halt == MS_OUTAGE_CORRUPT) {
+    if (!was_corrupt && halt == MS_OUTAGE_CORRUPT) {
         call_fail_all(store); /* their results would come from the diverged state */
+    } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
+        proposals_send_again(store); /* their results were ignored until now */
     }
 }
 

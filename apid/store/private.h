@@ -115,6 +115,8 @@ struct store_call_kind {
     void (*detach)(struct store_call *call); /* removes the call from its queues and tables */
     /* Optional. Called at the deadline, and returns true if it has set a later deadline. */
     bool (*extend)(struct store_call *call, struct ms_instant now);
+    /* Optional. Returns true if call_fail_all() must leave the call pending. */
+    bool (*outlasts_halt)(const struct store_call *call);
 };
 
 /*
@@ -143,7 +145,10 @@ void call_expire_due(struct store *store, struct ms_instant now);
 /* Completes a call that has not been admitted with STORE_HALTED. */
 void call_reject_halted(const struct store_call *call);
 
-/* Fails all pending calls after a halt: reads with STORE_HALTED, others with an unknown outcome. */
+/*
+ * Fails the pending calls after a halt: reads with STORE_HALTED, others with an unknown outcome.
+ * Proposals that have an on_overdue callback stay pending.
+ */
 void call_fail_all(struct store *store);
 
 /* Converts an enum ms_reject_reason from raftd to a store status. */

@@ -33,8 +33,15 @@ static bool extend(struct store_call *call, struct ms_instant now)
     return true;
 }
 
-static const struct store_call_kind proposals_kind = {
-    .timeout_status = STORE_TIMEOUT, .detach = detach, .extend = extend};
+static bool outlasts_halt(const struct store_call *call)
+{
+    return ((const struct store_proposal *)call)->on_overdue != NULL;
+}
+
+static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT,
+                                                      .detach = detach,
+                                                      .extend = extend,
+                                                      .outlasts_halt = outlasts_halt};
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
@@ -226,6 +233,10 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
     struct ms_op_result op;
 
     if (proposal == NULL) {
+        return true;
+    }
+    /* A diverged state may give a wrong result. The proposal is resent after the repair. */
+    if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
         return true;
     }
     if (proposal->command.kind == MS_COMMAND_OP && applied->code == MS_RESULT_OK) {

@@ -126,7 +126,8 @@ struct store_proposal {
     /*
      * Optional, for a caller that must learn the outcome. At the deadline, the store calls this
      * function with call.ctx instead of failing the call. It resends the command with the same id
-     * and a new deadline. The function must not cancel the call.
+     * and a new deadline. The function must not cancel the call. Such a proposal also stays pending
+     * while this member is in quarantine, and gets its result from the repaired state.
      */
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */

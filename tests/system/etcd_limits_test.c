@@ -250,6 +250,38 @@ Test(etcd_limits, lock_waiter_that_disconnects_is_dequeued)
     node_finish(&node);
 }
 
+/* The lock L goes to lease 1 at once and to lease 2 after a wait. Lease 3 still waits. */
+Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
+{
+    bool closed;
+    int promoted;
+    int waiter;
+
+    node_start(&node, NULL);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":1}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":2}"), 200);
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":3}"), 200);
+    ASSERT_STATUS(call("/v3/lock/lock", "{\"name\":\"TA==\",\"lease\":1}"), 200);
+    promoted = begin_call("/v3/lock/lock", "{\"name\":\"TA==\",\"lease\":2}");
+    await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"2\"");
+    waiter = begin_call("/v3/election/campaign", "{\"name\":\"TA==\",\"lease\":3}");
+    await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"3\"");
+    /* The response to this write also proves that apid has the results of the earlier writes. */
+    ASSERT_STATUS(call("/v3/lock/unlock", "{\"key\":\"TC8x\"}"), 200);
+    (void)http_raw_read(promoted, text, sizeof("HTTP/1.1 200"), NODE_DEADLINE_MS, &closed);
+    cr_assert_str_eq(text, "HTTP/1.1 200");
+
+    (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
+    await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"1\"");
+    /* This write follows every withdrawal that the new apid has proposed. */
+    ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":4}"), 200);
+    ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);
+    cr_assert_not_null(strstr(response.body, "\"key\":\"TC8y\""), "%s", response.body);
+    (void)close(promoted);
+    (void)close(waiter);
+    node_finish(&node);
+}
+
 Test(etcd_limits, continuous_keepalives_do_not_delay_shutdown)
 {
     /* This buffer is much smaller than the total size of the responses. */

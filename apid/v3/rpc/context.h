@@ -16,6 +16,7 @@
 #include "common/queue.h"
 
 struct rpc_frame;
+struct ticket_table;
 
 /* Number of recently granted locks that are remembered; see apid/v3/services/ticket.h. */
 #define V3_GRANTED_SLOTS 1024
@@ -55,7 +56,8 @@ struct v3 {
     size_t decompressed_bytes;         /* Total decompressed size of the requests in progress. */
     struct ms_queue abandoned_tickets; /* Tickets of ended Lock and Campaign calls. */
     size_t abandoned_count;
-    struct ms_instant withdraw_at; /* Time of the next attempt to withdraw those tickets. */
+    struct ms_instant withdraw_at;     /* Time of the next attempt to withdraw those tickets. */
+    struct ticket_table *ticket_table; /* NULL until tickets_open_table() is called. */
     /* Mod revisions of the keys with which locks were granted, indexed by a hash of the key. */
     uint64_t granted[V3_GRANTED_SLOTS];
 };

@@ -7,6 +7,7 @@
 
 #include <xxhash.h>
 
+#include "apid/v3/services/ticket_table.h"
 #include "apid/v3/services/wait_queue.h"
 
 /* Maximum size of the lease ID suffix of a key: a sign, the hex digits and a NUL. */
@@ -22,6 +23,7 @@ struct ticket {
     struct ms_key_range key;
     struct ticket_position position; /* The result of the last ticket_write(). */
     bool must_withdraw;
+    uint32_t slot;                  /* The key's slot in the ticket table, or TICKET_NO_SLOT. */
     bool is_pending;                /* The store holds `proposal`. */
     struct ms_queue_node abandoned; /* Link in v3->abandoned_tickets once the call has ended. */
     struct store_proposal proposal;
@@ -69,6 +71,24 @@ struct ms_key_range ticket_key(const struct ticket *ticket)
     return ticket->key;
 }
 
+/* Sets whether the key must be withdrawn, and updates the ticket table to match. */
+static void set_must_withdraw(struct ticket *ticket, bool must_withdraw)
+{
+    struct ticket_table *table = ticket->v3->ticket_table;
+    const struct ticket_record record = {.key = ticket->key.key,
+                                         .key_bytes = ticket->key.key_bytes,
+                                         .create_revision = ticket->position.create_revision,
+                                         .mod_revision = ticket->position.mod_revision,
+                                         .version = ticket->position.version};
+
+    if (ticket->slot != TICKET_NO_SLOT) {
+        ticket_table_remove(table, ticket->slot);
+    }
+    ticket->must_withdraw = must_withdraw;
+    ticket->slot =
+        must_withdraw && table != NULL ? ticket_table_add(table, &record) : TICKET_NO_SLOT;
+}
+
 static void destroy(struct ticket *ticket)
 {
     ms_queue_remove(&ticket->abandoned);
@@ -98,6 +118,7 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
 
     ticket->is_pending = false;
     if (result->status == STORE_OK && result->code == MS_RESULT_OK) {
+        set_must_withdraw(ticket, false);
         destroy(ticket);
     }
 }
@@ -118,14 +139,44 @@ static void withdraw(struct ticket *ticket)
     propose(ticket, on_withdrawn, NULL);
 }
 
-void ticket_release(struct ticket *ticket)
+static void abandon(struct ticket *ticket)
 {
     ticket->rpc = NULL;
     ms_queue_append(&ticket->v3->abandoned_tickets, &ticket->abandoned);
     ticket->v3->abandoned_count++;
+}
+
+void ticket_release(struct ticket *ticket)
+{
+    abandon(ticket);
     if (!ticket->is_pending) {
         withdraw(ticket);
     }
+}
+
+/* Creates an abandoned ticket from a previous apid's record. tickets_pump() withdraws the key. */
+static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
+{
+    struct ticket *ticket = calloc(1, sizeof(*ticket) + record->key_bytes);
+
+    if (ticket == NULL) {
+        return MS_ENOMEM;
+    }
+    memcpy(ticket->data, record->key, record->key_bytes);
+    ticket->v3 = ctx;
+    ticket->key = (struct ms_key_range){.key = ticket->data, .key_bytes = record->key_bytes};
+    ticket->position = (struct ticket_position){.create_revision = record->create_revision,
+                                                .mod_revision = record->mod_revision,
+                                                .version = record->version};
+    ticket->must_withdraw = true;
+    ticket->slot = slot;
+    abandon(ticket);
+    return MS_OK;
+}
+
+int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err)
+{
+    return ticket_table_open(fd, inherit, v3, &v3->ticket_table, err);
 }
 
 /* Calls `visit` for every ticket whose call has ended. The callback may free that ticket. */
@@ -167,6 +218,8 @@ static void discard(struct ticket *ticket)
 void tickets_fini(struct v3 *v3)
 {
     for_each_abandoned(v3, discard);
+    ticket_table_close(v3->ticket_table);
+    v3->ticket_table = NULL;
 }
 
 /* ---- writing the key ---- */
@@ -179,7 +232,7 @@ static uint64_t *granted_revision(const struct ticket *ticket)
 
 void ticket_grant(struct ticket *ticket)
 {
-    ticket->must_withdraw = false;
+    set_must_withdraw(ticket, false);
     *granted_revision(ticket) = ticket->position.mod_revision;
 }
 
@@ -235,12 +288,13 @@ static void on_written(void *ctx, const struct store_result *result)
         error = V3_ERROR_FAILED;
     }
     if (error == V3_ERROR_NONE) {
+        const bool has_written = (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0;
+        const bool has_created = position.create_revision == position.mod_revision;
+
         ticket->position = position;
         /* If the key was already first, the client may hold the lock through an earlier call. */
-        ticket->must_withdraw =
-            (result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0 &&
-            (!position.is_first || position.create_revision == position.mod_revision ||
-             replaces_abandoned_write(ticket));
+        set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
+                                                  replaces_abandoned_write(ticket)));
     }
     if (rpc == NULL) {
         withdraw(ticket);

@@ -11,6 +11,9 @@
  *   - A ticket deletes the key only if the key still has the mod revision that the ticket wrote.
  *   - A call acquires the lock only with a mod revision that no ticket will withdraw: one that it
  *     wrote itself, or one with which this process has already granted the lock.
+ *
+ * A key that must be withdrawn is also recorded in the ticket table (ticket_table.h), so that the
+ * next apid withdraws it if this process dies. The record is removed before the lock is granted.
  */
 #ifndef METASTORE_APID_V3_SERVICES_TICKET_H
 #define METASTORE_APID_V3_SERVICES_TICKET_H
@@ -60,10 +63,20 @@ void ticket_grant(struct ticket *ticket);
 /* Ends the call's use of the ticket, and withdraws the key unless the lock was granted. */
 void ticket_release(struct ticket *ticket);
 
+/*
+ * Opens the ticket table in `fd`, which the caller keeps, and schedules the withdrawal of the keys
+ * that a previous apid left there. Call it before the first request. Returns the errors of
+ * ticket_table_open().
+ */
+int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
+
 /* Retries the withdrawals that have failed. Call it in every event loop iteration. */
 void tickets_pump(struct v3 *v3, struct ms_instant now);
 
-/* Frees the tickets that await their withdrawal. Call it only when apid exits. */
+/*
+ * Frees the tickets that await their withdrawal, but leaves their records in the ticket table. Call
+ * it only when apid exits.
+ */
 void tickets_fini(struct v3 *v3);
 
 #endif

@@ -1,6 +1,9 @@
 /*
  * Tests what a Lock call proposes when its client gives up. The test acts as raftd and storaged.
  */
+#include "apid/v3/services/ticket.h"
+
+#include "apid/v3/services/ticket_table.h"
 #include "tests/unit/apid/api_fixture.h"
 
 #define LOCK_REQUEST                                                       \
@@ -163,5 +166,76 @@ Test(ticket, a_write_that_timed_out_is_resent_and_then_withdrawn)
     apply_write(id, 9);
     (void)expect_withdrawal(id);
     v3_fini(&fixture.apid.v3);
+    (void)close(fd);
+}
+
+/* Reports a halt, or its end, as storaged would, and waits until apid has received the report. */
+static void set_halt(enum ms_outage halt)
+{
+    const struct ms_store_space space = {.halt = halt};
+
+    fixture_send_ipc(&fixture.storaged, MS_IPC_STORE_SPACE, &space, sizeof(space), NULL, 0);
+    while (fixture.apid.store->halt != halt) {
+        fixture_run_once();
+    }
+}
+
+Test(ticket, a_write_during_a_quarantine_is_withdrawn_after_the_repair)
+{
+    const struct ms_op_id id = give_up_while_writing();
+    int others[8];
+
+    for (size_t i = 0; i < 8; i++) {
+        others[i] = fixture_connect(fixture.port);
+        fixture_start_put(others[i], "/k", "v");
+        (void)fixture_expect_proposal("/k", &(struct ms_command){0});
+    }
+    set_halt(MS_OUTAGE_CORRUPT);
+    cr_assert_eq(fixture.apid.store->deadlines.count, 1, "only the ticket's write may be pending");
+    apply_write(id, 5); /* According to the diverged state, the key must stay. */
+    set_halt(MS_OUTAGE_NONE);
+    cr_assert_eq(fixture.apid.v3.abandoned_count, 1);
+    cr_assert_eq(next_proposal(0).seq, id.seq);
+    apply_write(id, 9);
+    (void)expect_withdrawal(id);
+    v3_fini(&fixture.apid.v3);
+    for (size_t i = 0; i < 8; i++) {
+        (void)close(others[i]);
+    }
+}
+
+/* Drops all tickets and opens the table in table_fd, as a restarted apid does. */
+static void restart_with_table(int table_fd)
+{
+    v3_fini(&fixture.apid.v3);
+    cr_assert_eq(tickets_open_table(&fixture.apid.v3, table_fd, NULL), MS_OK);
+}
+
+Test(ticket, the_next_apid_inherits_a_withdrawal_but_not_a_granted_lock)
+{
+    struct ms_op_id id = give_up_while_writing();
+    int table_fd;
+    int fd;
+
+    cr_assert_eq(ticket_table_create_memory(&table_fd, NULL), MS_OK);
+    cr_assert_eq(tickets_open_table(&fixture.apid.v3, table_fd, NULL), MS_OK);
+    apply_write(id, 9);
+    id = expect_withdrawal(id);
+    restart_with_table(table_fd);
+    cr_assert_eq(fixture.apid.v3.abandoned_count, 1);
+    id = expect_withdrawal(id);
+    cr_assert_eq(tree.ops[0].txn.success.ops[0].range.key_bytes, 3);
+    cr_assert_arr_eq(tree.ops[0].txn.success.ops[0].range.key, "l/1", 3);
+    apply(id, NULL, 0);
+    await_abandoned(0);
+
+    fd = fixture_connect(fixture.port);
+    fixture_send(fd, LOCK_REQUEST);
+    apply_write(next_proposal(id.seq), 9);
+    fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 200");
+    restart_with_table(table_fd);
+    cr_assert_eq(fixture.apid.v3.abandoned_count, 0);
+    v3_fini(&fixture.apid.v3);
+    (void)close(table_fd);
     (void)close(fd);
 }

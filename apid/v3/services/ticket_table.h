@@ -1,0 +1,65 @@
+/*
+ * Ticket table: the keys that apid must delete if their Lock or Campaign calls end without the
+ * lock.
+ *
+ * The table is in shared memory that the supervisor keeps when apid dies. The calls of a dead apid
+ * have all ended, so the next apid withdraws every key that it finds in the table (ticket.h).
+ *
+ * apid may die in the middle of an update, or corrupt the table when it crashes. Each record
+ * therefore has a checksum, and a record with a wrong checksum is ignored. Losing a record is safe,
+ * because its key is still deleted when the key's lease ends.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_TICKET_TABLE_H
+#define METASTORE_APID_V3_SERVICES_TICKET_TABLE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Maximum number of records in the table. */
+#define TICKET_TABLE_SLOTS 16384
+
+/* The slot number that means "no slot". Valid slots are numbered from 1. */
+#define TICKET_NO_SLOT 0
+
+struct ticket_table;
+
+/* A key and the state in which a ticket's write left it. */
+struct ticket_record {
+    const uint8_t *key;
+    size_t key_bytes;
+    uint64_t create_revision;
+    uint64_t mod_revision;
+    uint64_t version;
+};
+
+/*
+ * Takes over a record of a previous apid. The record's key is valid only during the call. Returns
+ * MS_OK or MS_ENOMEM.
+ */
+typedef int ticket_table_visit(void *ctx, uint32_t slot, const struct ticket_record *record);
+
+/* Creates the shared memory of an empty table. The caller owns *out_fd. */
+int ticket_table_create_memory(int *out_fd, struct ms_err *err);
+
+/*
+ * Maps the table in `fd`, which the caller keeps, and calls `visit` for each valid record. Those
+ * records stay in the table. Returns MS_ENOMEM or an error of ms_shm_map().
+ */
+int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticket_table **out,
+                      struct ms_err *err);
+
+/* Unmaps the table, and leaves its records for the next apid. Accepts NULL. */
+void ticket_table_close(struct ticket_table *table);
+
+/*
+ * Copies a record into the table and returns its slot. Returns TICKET_NO_SLOT if the table is full.
+ * The key must not be longer than MS_KEY_BYTES_MAX.
+ */
+uint32_t ticket_table_add(struct ticket_table *table, const struct ticket_record *record);
+
+/* Removes the record in a slot. Once this function has returned, no later apid finds the record. */
+void ticket_table_remove(struct ticket_table *table, uint32_t slot);
+
+#endif
