@@ -382,28 +382,6 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 /* ---- test driver ---- */
 
 /*
- * Returns true if the node runs under a sanitizer. Recovery times are then printed but not
- * enforced.
- */
-static bool is_sanitized(void)
-{
-    char path[64];
-    char line[512];
-    bool found = false;
-    FILE *maps;
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/maps", node.pid);
-    maps = fopen(path, "r");
-    check_that(maps != NULL, "open %s", path);
-    while (!found && fgets(line, sizeof(line), maps) != NULL) {
-        found = strstr(line, "libasan") != NULL || strstr(line, "libtsan") != NULL ||
-                strstr(line, "libubsan") != NULL;
-    }
-    (void)fclose(maps);
-    return found;
-}
-
-/*
  * Performs one more write, which is applied after all pending writes and so acts as a barrier.
  * Pending writes can exist even though no client is waiting, because proposals left in a dead
  * apid's IPC ring can still be applied.
@@ -524,7 +502,7 @@ static bool run(unsigned seconds, uint64_t seed)
     node_init(&node);
     node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
                "--history", "2000", "--history-retention", "0", "--log-level", "warn", NULL);
-    enforced = !is_sanitized();
+    enforced = !node_is_sanitized();
     if (!enforced) {
         (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
     }

@@ -421,6 +421,18 @@ char *node_log(const struct node *node)
     return files_read(node->log_path, NULL);
 }
 
+bool node_is_sanitized(void)
+{
+    const char *sanitizers = getenv("SAN");
+
+    return sanitizers != NULL && sanitizers[0] != '\0';
+}
+
+const char *node_liveness_deadline(void)
+{
+    return node_is_sanitized() ? "20s" : "2s";
+}
+
 bool node_log_has(const struct node *node, const char *text)
 {
     char *log = node_log(node);

@@ -103,6 +103,15 @@ void node_finish(struct node *node);
  */
 void node_fini(struct node *node);
 
+/* Returns true if the server under test was built with a sanitizer (`make SAN=...`). */
+bool node_is_sanitized(void);
+
+/*
+ * Returns the --liveness-deadline for a test that gives a worker much work at once. The result is
+ * the default deadline, or ten times as much under a sanitizer, which slows the worker down.
+ */
+const char *node_liveness_deadline(void);
+
 /* Returns true if the node's log contains text. */
 bool node_log_has(const struct node *node, const char *text);
 

@@ -133,7 +133,8 @@ static void check_range_after_longest_key(void)
 
 Test(etcd_limits, large_reads_from_memory)
 {
-    node_start(&node, "--request-timeout", "60s", NULL);
+    node_start(&node, "--request-timeout", "60s", "--liveness-deadline", node_liveness_deadline(),
+               NULL);
     scan_many_keys();
     read_large_values();
     check_range_after_longest_key();
@@ -143,7 +144,8 @@ Test(etcd_limits, large_reads_from_memory)
 #if MS_ROCKSDB
 Test(etcd_limits, large_reads_from_rocksdb)
 {
-    node_start(&node, "--request-timeout", "60s", "--storage", "rocksdb", NULL);
+    node_start(&node, "--request-timeout", "60s", "--liveness-deadline", node_liveness_deadline(),
+               "--storage", "rocksdb", NULL);
     scan_many_keys();
     read_large_values();
     check_range_after_longest_key();
