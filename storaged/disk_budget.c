@@ -1,5 +1,7 @@
 #include "storaged/disk_budget.h"
 
+#include <sys/param.h>
+
 #include "storaged/apply/history_size.h"
 
 /*
@@ -8,16 +10,6 @@
  */
 #define MEASURE_INTERVAL_ENTRIES 256
 #define MEASURE_INTERVAL_BYTES   (UINT64_C(1) << 20)
-
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Returns a - b, or 0 if b is greater than a. */
 static uint64_t sub_saturating(uint64_t a, uint64_t b)
@@ -41,10 +33,10 @@ static uint64_t used_bytes(const struct disk_budget *budget)
 /* Returns 1/share of the state size (including history), but at least bytes_min. */
 static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share, uint64_t bytes_min)
 {
-    uint64_t bytes = is_on_disk(budget) ? min(used_bytes(budget), budget->needed_bytes)
+    uint64_t bytes = is_on_disk(budget) ? MIN(used_bytes(budget), budget->needed_bytes)
                                         : budget->newest.content_bytes;
 
-    return max(bytes / share, bytes_min);
+    return MAX(bytes / share, bytes_min);
 }
 
 /* Returns the growth of the keys and their retained history since startup, modulo 2^64. */
@@ -74,7 +66,7 @@ static void update_needed_bytes(struct disk_budget *budget)
         budget->needed_bytes = 0;
     }
     budget->needed_bytes =
-        max(budget->needed_bytes,
+        MAX(budget->needed_bytes,
             sub_saturating(stats.used_bytes, dropped - budget->dropped_at_finished_compaction));
 }
 
@@ -85,7 +77,7 @@ static void update_needed_bytes(struct disk_budget *budget)
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
     return sub_saturating(used_bytes(budget), budget->needed_bytes) >=
-           times * max(budget->needed_bytes, DISK_BUDGET_WASTE_BYTES);
+           times * MAX(budget->needed_bytes, DISK_BUDGET_WASTE_BYTES);
 }
 
 bool disk_budget_compaction_is_overdue(const struct disk_budget *budget)
@@ -118,10 +110,10 @@ static uint64_t shrunk_bytes(const struct disk_budget *budget)
 /* Returns an upper bound on the size of a snapshot taken now. */
 static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 {
-    uint64_t bytes = min(budget->newest.size_bytes + budget->growth.bytes, used_bytes(budget));
+    uint64_t bytes = MIN(budget->newest.size_bytes + budget->growth.bytes, used_bytes(budget));
 
     return budget->newest_content_known
-               ? min(bytes, budget->newest.content_bytes + net_growth_bytes(budget) -
+               ? MIN(bytes, budget->newest.content_bytes + net_growth_bytes(budget) -
                                 budget->net_growth_at_newest)
                : bytes;
 }
@@ -172,7 +164,7 @@ static void measure_log(struct disk_budget *budget)
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
 
-        growth->bytes = max(growth->bytes, growth->measured_at_bytes - before);
+        growth->bytes = MAX(growth->bytes, growth->measured_at_bytes - before);
         if (budget->pending.file.index == 0) {
             budget->disk_bytes = snapshot_files_free_bytes(budget->options.files) +
                                  budget->newest.size_bytes +
@@ -202,13 +194,13 @@ static void measure_from(struct disk_budget *budget, raft_index since, uint64_t 
 static void update_growth_limit(struct disk_budget *budget)
 {
     const struct snapshot_file *newest = &budget->newest;
-    uint64_t wanted = max(sub_saturating(newest->content_bytes, budget->excess_in_newest) *
+    uint64_t wanted = MAX(sub_saturating(newest->content_bytes, budget->excess_in_newest) *
                               DISK_BUDGET_LOG_FACTOR,
                           DISK_BUDGET_LOG_BYTES);
     uint64_t available =
         sub_saturating(snapshot_files_free_bytes(budget->options.files), newest->size_bytes) / 2;
 
-    budget->growth_max = min(wanted, max(available, DISK_BUDGET_LOG_BYTES_MIN));
+    budget->growth_max = MIN(wanted, MAX(available, DISK_BUDGET_LOG_BYTES_MIN));
 }
 
 void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
@@ -272,7 +264,7 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
          * allow more log growth, because a snapshot that is being sent to a follower delays log
          * compaction
          */
-        due = max(due, budget->needed_bytes);
+        due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /* a workload that only adds keys or retained history never stalls */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
@@ -361,7 +353,7 @@ raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_
     struct log_store *store = budget->options.store;
     uint64_t bytes_max =
         log_store_disk_bytes(store, index) +
-        min(share_of_state(budget, DISK_BUDGET_CATCH_UP_SHARE, DISK_BUDGET_CATCH_UP_BYTES),
+        MIN(share_of_state(budget, DISK_BUDGET_CATCH_UP_SHARE, DISK_BUDGET_CATCH_UP_BYTES),
             budget->growth_max / 2);
     raft_index low = sub_saturating(index, budget->options.config->snapshot_catch_up_entries);
     raft_index high = index;
@@ -414,7 +406,7 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
            stats.used_bytes >
                sub_saturating(stats.used_bytes, shrunk_bytes(budget)) * DISK_BUDGET_SHRUNK_FACTOR +
                    DISK_BUDGET_SHRUNK_BYTES ||
-           dead > max(sub_saturating(stats.limit_bytes, stats.used_bytes) / 2,
+           dead > MAX(sub_saturating(stats.limit_bytes, stats.used_bytes) / 2,
                       stats.used_bytes / DISK_BUDGET_COMPACTION_SHARE);
 }
 
@@ -433,7 +425,7 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 {
     budget->used_at_compaction = used_bytes(budget);
     budget->expected_reclaim_bytes =
-        min(disk_budget_dead_bytes(budget), budget->used_at_compaction);
+        MIN(disk_budget_dead_bytes(budget), budget->used_at_compaction);
     budget->compaction_retries = DISK_BUDGET_COMPACTION_RETRIES;
     budget->has_compacted = true;
     budget->compacting = true;
@@ -467,7 +459,7 @@ uint64_t disk_budget_history_bytes_max(const struct disk_budget *budget)
         return config->history_max_bytes;
     }
     engine_stats(budget->options.engine, &stats);
-    return min(max(stats.limit_bytes / DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES_MIN),
+    return MIN(MAX(stats.limit_bytes / DISK_BUDGET_HISTORY_SHARE, DISK_BUDGET_HISTORY_BYTES_MIN),
                DISK_BUDGET_HISTORY_BYTES);
 }
 
@@ -487,8 +479,8 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
     /* Until physical compaction is done, the engine's size includes history that is already gone.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
-        available = min(available, sub_saturating(applier_history_size(applier)->bytes, excess));
+        available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));
     }
-    return min(disk_budget_history_bytes_max(budget),
-               max(available, DISK_BUDGET_HISTORY_BYTES_MIN));
+    return MIN(disk_budget_history_bytes_max(budget),
+               MAX(available, DISK_BUDGET_HISTORY_BYTES_MIN));
 }

@@ -1,18 +1,10 @@
 #include "storaged/retention.h"
 
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
+#include <sys/param.h>
 
 static uint64_t period_ms(const struct retention_input *input)
 {
-    return max(input->config->history_retention_ms, RETENTION_MIN_MS);
+    return MAX(input->config->history_retention_ms, RETENTION_MIN_MS);
 }
 
 static struct retention_sample *sample_at(struct retention *retention, size_t position)
@@ -69,7 +61,7 @@ static uint64_t forced_revision(const struct retention_input *input)
         return 0;
     }
     required = history_size_compaction_target(input->size, input->bytes_max);
-    return max(required, min(history_size_compaction_target(input->size, input->bytes_max / 4 * 3),
+    return MAX(required, MIN(history_size_compaction_target(input->size, input->bytes_max / 4 * 3),
                              input->hold));
 }
 
@@ -81,14 +73,14 @@ struct retention_decision retention_decide(struct retention *retention,
     uint64_t forced;
 
     add_sample(retention, input);
-    expired = min(aged_revision(retention, input), input->hold);
-    expired = min(expired, input->revision - min(revisions, input->revision));
+    expired = MIN(aged_revision(retention, input), input->hold);
+    expired = MIN(expired, input->revision - MIN(revisions, input->revision));
     if (revisions == 0) {
         return (struct retention_decision){.revision = 0};
     }
     forced = forced_revision(input);
     if (forced > input->compact_revision) {
-        return (struct retention_decision){.revision = max(forced, expired),
+        return (struct retention_decision){.revision = MAX(forced, expired),
                                            .is_forced = forced > expired};
     }
     /* Each compaction is a log entry, so wait until it removes a worthwhile number of revisions. */

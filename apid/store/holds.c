@@ -8,13 +8,10 @@
  */
 #include "apid/store/private.h"
 
+#include <sys/param.h>
+
 /* Interval at which the holds of reads are computed again while any exist. */
 #define REFRESH_MS 250
-
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static uint64_t storaged_metric(const struct store *store, enum ms_metric metric)
 {
@@ -34,14 +31,18 @@ static uint64_t oldest_revision(const struct store *store, const struct ms_op *o
 
     if (op->kind == MS_OP_TXN) {
         for (size_t i = 0; i < op->txn.success.count; i++) {
-            oldest = min(oldest, oldest_revision(store, &op->txn.success.ops[i]));
+            const uint64_t revision = oldest_revision(store, &op->txn.success.ops[i]);
+
+            oldest = MIN(oldest, revision);
         }
         for (size_t i = 0; i < op->txn.failure.count; i++) {
-            oldest = min(oldest, oldest_revision(store, &op->txn.failure.ops[i]));
+            const uint64_t revision = oldest_revision(store, &op->txn.failure.ops[i]);
+
+            oldest = MIN(oldest, revision);
         }
     } else if (op->kind == MS_OP_RANGE && op->get.revision != 0 &&
                op->get.revision >= storaged_metric(store, MS_METRIC_STORE_COMPACTED)) {
-        oldest = min(oldest, op->get.revision);
+        oldest = MIN(oldest, op->get.revision);
     }
     return oldest;
 }
@@ -73,8 +74,8 @@ void holds_on_read(struct store *store, const struct store_read_request *req)
         *page =
             (struct page_hold){.until_second = second + HOLDS_PAGE_SECONDS, .revision = UINT64_MAX};
     }
-    page->revision = min(page->revision, oldest_revision(store, req->op));
-    store->holds.reads = min(store->holds.reads, page->revision);
+    page->revision = MIN(page->revision, oldest_revision(store, req->op));
+    store->holds.reads = MIN(store->holds.reads, page->revision);
 }
 
 void holds_add_pending(struct store *store, struct store_read_request *req)
@@ -82,7 +83,7 @@ void holds_add_pending(struct store *store, struct store_read_request *req)
     if (req->op != NULL && !read_is_single_key(req)) {
         req->held_revision = oldest_revision(store, req->op);
         ms_queue_append(&store->holds.pending, &req->hold_node);
-        store->holds.reads = min(store->holds.reads, req->held_revision);
+        store->holds.reads = MIN(store->holds.reads, req->held_revision);
     }
 }
 
@@ -107,12 +108,12 @@ void holds_pump(struct store *store, struct ms_instant now)
         holds->reads = UINT64_MAX;
         for (size_t i = 0; i <= HOLDS_PAGE_SECONDS; i++) {
             if (second_of(now) <= holds->pages[i].until_second) {
-                holds->reads = min(holds->reads, holds->pages[i].revision);
+                holds->reads = MIN(holds->reads, holds->pages[i].revision);
             }
         }
         MS_QUEUE_FOR_EACH(req, &holds->pending, struct store_read_request, hold_node) {
-            holds->reads = min(holds->reads, req->held_revision);
+            holds->reads = MIN(holds->reads, req->held_revision);
         }
     }
-    ms_metrics_set_history_hold(store->options.metrics, min(holds->reads, holds->watches));
+    ms_metrics_set_history_hold(store->options.metrics, MIN(holds->reads, holds->watches));
 }

@@ -1,5 +1,7 @@
 #include "common/config/memory_budget.h"
 
+#include <sys/param.h>
+
 #include "common/kv/result_code.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -17,16 +19,6 @@
 /* Typical memory of a connection, including its socket buffers in the kernel. */
 #define CONNECTION_BYTES (UINT64_C(64) << 10)
 
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Returns the memory that can be divided, or UINT64_MAX if there is no limit. */
 static uint64_t divisible_bytes(const struct ms_config *config)
 {
@@ -36,38 +28,38 @@ static uint64_t divisible_bytes(const struct ms_config *config)
     if (limit_bytes == 0) {
         return UINT64_MAX;
     }
-    return max(limit_bytes - min(fixed_bytes, limit_bytes), limit_bytes / 4);
+    return MAX(limit_bytes - MIN(fixed_bytes, limit_bytes), limit_bytes / 4);
 }
 
 struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
 {
     const uint64_t all = divisible_bytes(config);
-    const uint64_t per_apid = all / max(config->api_workers, 1);
+    const uint64_t per_apid = all / MAX(config->api_workers, 1);
     const uint64_t requests_min = LARGEST_REQUESTS_MIN * config->max_request_bytes;
     struct ms_memory_budget budget = {
         .rocks_cache_bytes = config->rocks_cache_bytes,
         .rocks_write_buffer_bytes = config->rocks_write_buffer_bytes,
-        .rocks_log_buffer_bytes = min(max(all / 64, MIB), 32 * MIB),
-        .recent_entries_bytes = min(all / 32, 16 * MIB),
-        .read_result_bytes = min(max(per_apid / 8, requests_min), MS_READ_BODY_MAX),
-        .requests_bytes = max(min(per_apid / 16, 256 * MIB), requests_min),
-        .responses_bytes = max(min(per_apid / 8, 256 * MIB), requests_min),
-        .watches_bytes = min(per_apid / 16, 2048 * MIB),
-        .connections = min(per_apid / CONNECTION_BYTES, 65536),
+        .rocks_log_buffer_bytes = MIN(MAX(all / 64, MIB), 32 * MIB),
+        .recent_entries_bytes = MIN(all / 32, 16 * MIB),
+        .read_result_bytes = MIN(MAX(per_apid / 8, requests_min), MS_READ_BODY_MAX),
+        .requests_bytes = MAX(MIN(per_apid / 16, 256 * MIB), requests_min),
+        .responses_bytes = MAX(MIN(per_apid / 8, 256 * MIB), requests_min),
+        .watches_bytes = MIN(per_apid / 16, 2048 * MIB),
+        .connections = MIN(per_apid / CONNECTION_BYTES, 65536),
     };
 
     if (budget.rocks_cache_bytes == 0) {
-        budget.rocks_cache_bytes = min(max(all / 8, MIB), 128 * MIB);
+        budget.rocks_cache_bytes = MIN(MAX(all / 8, MIB), 128 * MIB);
     }
     if (budget.rocks_write_buffer_bytes == 0) {
-        budget.rocks_write_buffer_bytes = min(max(all / 64, MIB), 16 * MIB);
+        budget.rocks_write_buffer_bytes = MIN(MAX(all / 64, MIB), 16 * MIB);
     }
     if (config->cgroup_limit_bytes != 0) {
         /* Half is left for installing a snapshot, or for the pages that readers keep in use. */
         const uint64_t file_bytes = all / 3;
 
         budget.engine_files_bytes = 2 * file_bytes;
-        budget.engine_data_bytes = file_bytes - min(file_bytes / 5, ENGINE_RESERVE_BYTES);
+        budget.engine_data_bytes = file_bytes - MIN(file_bytes / 5, ENGINE_RESERVE_BYTES);
     }
     return budget;
 }
