@@ -58,25 +58,12 @@ struct key_header {
 };
 
 struct key_batch {
-    const struct apply_plan *plan;
+    struct apply_plan *plan;
     size_t earlier_effects; /* number of the operation's changes that precede this range delete */
     uint8_t *keys;          /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;
 };
-
-static bool was_deleted(const struct key_batch *key_batch, const struct ms_kv *kv)
-{
-    for (size_t i = 0; i < key_batch->earlier_effects; i++) {
-        const struct ms_op *op = key_batch->plan->effects[i].op;
-
-        if (op->kind == MS_OP_DELETE_RANGE &&
-            ms_key_range_has(&op->range, kv->key, kv->key_bytes)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static bool collect_key(void *ctx, const struct ms_kv *kv)
 {
@@ -87,7 +74,8 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
                                           .value_bytes = kv->value_bytes};
     struct key_batch *key_batch = ctx;
 
-    if (was_deleted(key_batch, kv)) {
+    if (apply_plan_changes_key(key_batch->plan, key_batch->earlier_effects, kv->key,
+                               kv->key_bytes)) {
         return true;
     }
     if (APPLY_KEYS_BYTES - key_batch->used < sizeof(key_header) + kv->key_bytes) {
