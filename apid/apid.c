@@ -60,6 +60,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                               .metrics = store->metrics,
                                               .progress_ms = watches->progress_ms,
                                               .bytes_max = watches->bytes_max,
+                                              .catch_up_bytes_max = watches->catch_up_bytes_max,
                                               .has_capacity = streams_have_space,
                                               .ctx = apid->http},
                       &apid->watches, err);

@@ -213,18 +213,39 @@ static void send_message(struct watch_hub *hub, const struct message *message)
     }
 }
 
+/* Ends a series of fragments, and puts the messages that waited for it first in line. */
+static void end_fragments(struct watch_stream *stream)
+{
+    stream->is_fragmented = false;
+    ms_queue_append_all(&stream->deferred, &stream->hub->ready);
+    ms_queue_append_all(&stream->hub->ready, &stream->deferred);
+}
+
 bool messages_send_next(struct watch_hub *hub, size_t *sent_bytes)
 {
     struct ms_queue_node *node = ms_queue_first(&hub->ready);
     struct message *message;
+    struct watch_stream *stream;
 
     if (node == NULL) {
         return false;
     }
     message = MS_CONTAINER_OF(node, struct message, node);
+    stream = message->stream;
+    if (stream->is_fragmented && message->id != stream->fragmented_id) {
+        ms_queue_remove(node);
+        ms_queue_append(&stream->deferred, node);
+        return true;
+    }
     unqueue(message);
     *sent_bytes += message->bytes;
-    hub->sending = message->stream;
+    if (message->is_fragment) {
+        stream->is_fragmented = true;
+        stream->fragmented_id = message->id;
+    } else if (stream->is_fragmented) {
+        end_fragments(stream);
+    }
+    hub->sending = stream;
     send_message(hub, message);
     hub->sending = NULL;
     message_destroy(message);
@@ -237,6 +258,9 @@ void messages_discard(struct watch_stream *stream, int64_t id)
 
     if (stream->hub->sending == stream && id == WATCH_ALL) {
         stream->hub->sending = NULL;
+    }
+    if (stream->is_fragmented && (id == WATCH_ALL || id == stream->fragmented_id)) {
+        end_fragments(stream);
     }
     while (node != NULL) {
         struct message *message = MS_CONTAINER_OF(node, struct message, stream_node);

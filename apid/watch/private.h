@@ -57,7 +57,7 @@ enum message_kind {
 
 /* A message queued for a stream. */
 struct message {
-    struct ms_queue_node node;        /* Links the message into hub->open or hub->ready. */
+    struct ms_queue_node node;        /* Links it into hub->open, hub->ready or stream->deferred. */
     struct ms_queue_node stream_node; /* Links the message into stream->messages. */
     /*
      * The watch that will receive the message. Valid only while the message is being built (in
@@ -180,6 +180,8 @@ struct watch_hub {
     struct ms_queue ready; /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
+    /* The only reader that may add to a message above MESSAGE_BYTES_MAX, or NULL. */
+    struct reader *large_reader;
     struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /* Lower bound on the revisions that unsynced watches need, or UINT64_MAX. */

@@ -71,6 +71,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
     ms_queue_init(&stream->messages);
+    ms_queue_init(&stream->deferred);
     hub->stream_count++;
     schedule_progress_check(stream, ms_clock_now());
 }

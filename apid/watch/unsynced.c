@@ -5,9 +5,13 @@
  * soon as it has a complete revision, and then moves to the next watch. A watch whose stream has
  * too much unsent data is paused until the client reads that data. A watch that reaches the hub's
  * position becomes synced.
+ *
+ * Only one reader at a time builds a large message, so the readers together hold little more than
+ * options.catch_up_bytes_max.
  */
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "apid/watch/private.h"
 
@@ -16,11 +20,6 @@
 
 /* Delay before retrying a failed read. */
 #define RETRY_MS 10
-
-/*
- * A revision larger than this is sent in fragments, even if the client did not request fragments.
- */
-#define REVISION_BYTES_MAX ((size_t)64 << 20)
 
 /*
  * For a watch with the WATCH_BATCH flag, pages of history are combined into one message until one
@@ -78,6 +77,9 @@ static void release_reader(struct reader *reader)
     if (reader->message != NULL) {
         message_destroy(reader->message);
         reader->message = NULL;
+    }
+    if (reader->hub->large_reader == reader) {
+        reader->hub->large_reader = NULL;
     }
     reader->unsynced->watch->flags &= (uint8_t)~WATCH_BATCH;
     reader->unsynced->reader = NULL;
@@ -225,15 +227,16 @@ static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
     const bool is_complete = page->next.revision > reader->last_revision;
     const size_t count = is_complete ? reader->message->count : reader->complete_count;
+    const size_t bytes_max = reader->hub->options.catch_up_bytes_max;
 
     if ((reader->unsynced->watch->flags & WATCH_BATCH) != 0 && count < BATCH_EVENTS &&
-        reader->message->bytes < BATCH_BYTES) {
+        reader->message->bytes < MIN(BATCH_BYTES, bytes_max)) {
         return;
     }
     if (count > 0) {
         queue_events(reader, count, page->revision);
         requeue(reader, is_complete ? page->next.revision : reader->last_revision);
-    } else if (reader->message->bytes > REVISION_BYTES_MAX) {
+    } else if (reader->message->bytes > bytes_max && reader->message->count > 1) {
         queue_fragment(reader, page->revision);
     }
 }
@@ -282,8 +285,31 @@ static void on_page(void *ctx, const struct store_result *result)
     }
 }
 
+static bool is_large(const struct reader *reader)
+{
+    return reader->sent_fragment || reader->message->bytes > MESSAGE_BYTES_MAX;
+}
+
+/*
+ * Returns true if a reader that has a watch may read another page. A large message waits for its
+ * turn, and for the clients to read earlier output. Messages queued for the reader's own stream are
+ * not counted, because they may be waiting for the reader's last fragment.
+ */
+static bool may_continue(const struct reader *reader)
+{
+    const struct watch_hub *hub = reader->hub;
+    const size_t own_bytes = reader->unsynced->watch->stream->queued_bytes;
+
+    return !is_large(reader) ||
+           ((hub->large_reader == NULL || hub->large_reader == reader) &&
+            hub->options.has_capacity(hub->options.ctx, hub->queued_bytes - own_bytes));
+}
+
 static void read_next_page(struct reader *reader)
 {
+    if (is_large(reader)) {
+        reader->hub->large_reader = reader;
+    }
     reader->is_reading = true;
     reader->read_request = (struct store_read_request){
         .call = {.done = on_page, .ctx = reader, .deadline = {.ns = UINT64_MAX}},
@@ -354,7 +380,7 @@ void unsynced_pump(struct watch_hub *hub, struct ms_instant now)
         struct reader *reader = &hub->readers[i];
 
         while (pages < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns && !reader->is_reading &&
-               acquire_watch(reader)) {
+               acquire_watch(reader) && may_continue(reader)) {
             pages++;
             read_next_page(reader);
         }
@@ -366,7 +392,8 @@ bool unsynced_has_work(const struct watch_hub *hub)
     for (int i = 0; i < READERS; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (!reader->is_reading && (reader->unsynced != NULL || can_assign_reader(hub))) {
+        if (!reader->is_reading &&
+            (reader->unsynced != NULL ? may_continue(reader) : can_assign_reader(hub))) {
             return true;
         }
     }

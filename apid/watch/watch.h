@@ -122,6 +122,14 @@ struct watch_stream {
     size_t unsynced_count;                 /* Number of unsynced watches. */
     /* The stream's messages that are being built or are ready to send. */
     struct ms_queue messages;
+    /*
+     * is_fragmented is true between the first and the last fragment that watch fragmented_id
+     * receives of a revision. The messages of other watches wait in `deferred` meanwhile, because
+     * etcd's client discards a message that arrives between fragments.
+     */
+    bool is_fragmented;
+    int64_t fragmented_id;
+    struct ms_queue deferred;
     size_t queued_bytes; /* Total size of the messages not yet passed to the front end. */
     struct ms_instant progressed_at; /* When the client was last known to be reading. */
     size_t backlog_at_scan_bytes;    /* The backlog when progress was last checked. */
@@ -209,6 +217,11 @@ struct watch_options {
     uint64_t progress_ms; /* Progress notification interval for WATCH_INTERVAL_CONFIGURED. */
     size_t
         bytes_max; /* Memory limit for all watches. A watch on a short key uses about 200 bytes. */
+    /*
+     * Size limit of a message that is built from history. A larger revision is sent in fragments,
+     * even if the client did not request fragments.
+     */
+    size_t catch_up_bytes_max;
     /*
      * Returns true if more_bytes of additional output fit within the global limit on unsent data.
      * If the output does not fit, the watches become unsynced and later catch up from history.

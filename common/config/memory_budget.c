@@ -45,6 +45,7 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
         .requests_bytes = MAX(MIN(per_apid / 16, 256 * MIB), requests_min),
         .responses_bytes = MAX(MIN(per_apid / 8, 256 * MIB), requests_min),
         .watches_bytes = MIN(per_apid / 16, 2048 * MIB),
+        .catch_up_bytes = MIN(MAX(per_apid / 16, 2 * MIB), 64 * MIB),
         .connections = MIN(per_apid / CONNECTION_BYTES, 65536),
     };
 

@@ -25,6 +25,7 @@ struct ms_memory_budget {
     uint64_t requests_bytes;  /* Request bodies and, separately, pending store calls. */
     uint64_t responses_bytes; /* Unsent responses. */
     uint64_t watches_bytes;   /* Registered watches. */
+    uint64_t catch_up_bytes;  /* The largest message that is built from history for a watch. */
     uint64_t connections;     /* Number of client connections. */
 };
 

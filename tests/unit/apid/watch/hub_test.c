@@ -20,6 +20,7 @@ struct client {
     uint64_t progress;
     enum watch_end end;
     bool has_ended;
+    const struct tracked *fragmented; /* The watch that awaits its final fragment, or NULL. */
 };
 
 struct tracked {
@@ -70,9 +71,12 @@ static const struct ms_change *next_of(struct tracked *tracked)
 
 static void on_events(void *ctx, const struct watch_message *message)
 {
-    struct tracked *tracked = find_tracked(ctx, message->id);
+    struct client *client = ctx;
+    struct tracked *tracked = find_tracked(client, message->id);
 
     message_count++;
+    cr_assert(client->fragmented == NULL || client->fragmented == tracked);
+    client->fragmented = message->is_fragment ? tracked : NULL;
     cr_assert_gt(message->count, 0);
     cr_assert(!message->is_fragment || tracked->allows_fragments);
     tracked->fragments += message->is_fragment;
@@ -389,15 +393,21 @@ Test(hub, progress_never_precedes_the_start_of_a_watch)
     disconnect(&clients[0]);
 }
 
+static size_t held_bytes(const struct reader *reader)
+{
+    return reader->message != NULL ? reader->message->bytes : 0;
+}
+
 /*
- * The last event that matches the watch makes the message exceed the size limit. The same revision
- * has further changes to keys that the watch does not cover.
+ * The last event that matches the watches makes a message exceed the size limit. The same revision
+ * has further changes to keys that they do not cover. A third watch keeps receiving new events.
  */
-Test(hub, fragmented_revision_has_a_final_message)
+Test(hub, large_revision_is_sent_in_bounded_uninterrupted_fragments)
 {
     static const uint8_t large[1 << 20];
 
     begin();
+    fixture.apid.watches->options.catch_up_bytes_max = 4 * sizeof(large);
     for (uint32_t sub = 0; sub < 64 + 2 * MS_EVENTS_SCAN_MAX; sub++) {
         fake.revision = 1;
         fake_add(&fake, sub < 64 ? "a" : "b", large, sub < 64 ? sizeof(large) : 0, false);
@@ -406,13 +416,22 @@ Test(hub, fragmented_revision_has_a_final_message)
     while (fixture.apid.watches->next.revision <= 2) {
         run_iteration();
     }
-    watch(&watches[0], &clients[0], "a", "", 2, 0);
-    watches[0].allows_fragments = true;
-    while (clients[0].stream.unsynced_count > 0) {
-        run_iteration();
+    for (int i = 0; i < 3; i++) {
+        watch(&watches[i], &clients[0], i < 2 ? "a" : "c", "", i < 2 ? 2 : 0, 0);
+        watches[i].allows_fragments = true;
     }
-    cr_assert_null(next_of(&watches[0]));
-    cr_assert_gt(watches[0].fragments, 0);
+    while (watches[0].fragments + watches[1].fragments == 0 || clients[0].fragmented != NULL) {
+        const struct reader *readers = fixture.apid.watches->readers;
+
+        fake_put(&fake, "c", "1");
+        run_iteration();
+        cr_assert_lt(held_bytes(&readers[0]) + held_bytes(&readers[1]), 7 * sizeof(large));
+    }
+    settle();
+    for (int i = 0; i < 3; i++) {
+        cr_assert_null(next_of(&watches[i]));
+        cr_assert(i == 2 || watches[i].fragments > 0);
+    }
     disconnect(&clients[0]);
 }
 

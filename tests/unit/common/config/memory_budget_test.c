@@ -31,6 +31,7 @@ Test(memory_budget, the_shares_fit_in_the_limit)
         cr_assert_lt(budget.engine_files_bytes + budget.recent_entries_bytes +
                          2 * budget.requests_bytes + budget.responses_bytes,
                      limit - 32 * MIB);
+        cr_assert_lt(budget.catch_up_bytes, limit / 16);
         cr_assert_lt(2 * budget.engine_data_bytes, budget.engine_files_bytes);
         cr_assert_lt(budget.rocks_cache_bytes + 16 * budget.rocks_write_buffer_bytes, limit / 2);
     }
