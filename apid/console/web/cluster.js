@@ -186,7 +186,8 @@ export function openCluster(element, signal) {
         const {self, leader, members, version, metrics} = node;
 
         render(element,
-            heading('Cluster', `As seen by node ${self} · version ${version.metastore}`,
+            heading('Cluster', `As seen by node ${self} · version ${version.metastore} · ` +
+                `cluster version ${count(metrics.sum('cluster_version'))}`,
                 button([icon('plus'), 'Add member'], add, {class: 'primary', disabled: !leader})),
             tiles(node),
             card('Members', null,
