@@ -1,5 +1,7 @@
 #include "storaged/apply/revision_bump.h"
 
+#include <sys/param.h>
+
 #include "storaged/apply/private.h"
 
 /*
@@ -62,6 +64,16 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
                            : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;
 }
 
+bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup)
+{
+    const raft_term term = revision_bump_first_term(wall_ms, 0);
+    const uint64_t per_term = backup->revision < REVISION_BUMP_SHORT_END
+                                  ? REVISION_BUMP_PER_TERM
+                                  : REVISION_BUMP_LONG_PER_TERM;
+
+    return is_time_based(term) && term > backup->applied_term && term * per_term > backup->revision;
+}
+
 static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                 size_t value_bytes, struct ms_err *err)
 {
@@ -77,6 +89,8 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
     apply->restored = true;
     apply->restored_by_old_build = is_old;
     apply->restored_term = ms_le_get_u64(value);
+    apply->restored_min_revision =
+        is_old ? 0 : ms_le_get_u64(value + REVISION_BUMP_OLD_RECORD_BYTES + 1);
     return MS_OK;
 }
 
@@ -94,9 +108,10 @@ int apply_first_of_term(struct apply_step *step, raft_term term)
     if (!apply->restored || term <= apply->restored_term) {
         return MS_OK;
     }
-    meta->revision = apply->restored_by_old_build
-                         ? next_long_revision(term, meta->revision)
-                         : revision_bump_next_revision(term, meta->revision);
+    meta->revision =
+        apply->restored_by_old_build
+            ? next_long_revision(term, meta->revision)
+            : revision_bump_next_revision(term, MAX(meta->revision, apply->restored_min_revision));
     meta->compact_revision = meta->revision;
     history_size_drop(&apply->history_size, meta->compact_revision);
     apply->restored = false;

@@ -17,6 +17,9 @@
  * To reach the first revision of a later restore, a cluster would have to create
  * REVISION_BUMP_PER_TERM revisions in every millisecond of its life.
  *
+ * If the backup is ahead of the clock, nothing orders two restores of it. The operator must then
+ * name a minimum revision, which the record holds too. It counts as the backup's revision.
+ *
  * Lua prints numbers with 14 digits, so revisions should stay below REVISION_BUMP_SHORT_END. They
  * do until 2069. Builds without version negotiation used the larger REVISION_BUMP_LONG_PER_TERM.
  * That factor still applies to the records that those builds wrote, so that their logs replay with
@@ -25,8 +28,10 @@
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
+#include "common/kv/kv.h"
 #include "common/le.h"
 #include "common/types.h"
 
@@ -45,10 +50,11 @@
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*
- * Size of the ENGINE_RECORD_RESTORED record's value, which is a term and a format byte. Builds
- * without version negotiation wrote only the term. The record's name is just the tag.
+ * Size of the ENGINE_RECORD_RESTORED record's value, which is a term, a format byte and the
+ * minimum revision. Builds without version negotiation wrote only the term. The record's name is
+ * just the tag.
  */
-#define REVISION_BUMP_RECORD_BYTES     9
+#define REVISION_BUMP_RECORD_BYTES     17
 #define REVISION_BUMP_OLD_RECORD_BYTES 8
 #define REVISION_BUMP_RECORD_FORMAT    2
 
@@ -64,12 +70,19 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
  */
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
+/*
+ * Returns true if a restore at wall_ms derives its first revision from the clock, so that it is
+ * above the revisions of earlier restores. `backup` is the metadata of the backup's state.
+ */
+bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
+
 /* Encodes the value of the ENGINE_RECORD_RESTORED record. */
-static inline void revision_bump_encode_record(raft_term last_term,
+static inline void revision_bump_encode_record(raft_term last_term, uint64_t min_revision,
                                                uint8_t dst[REVISION_BUMP_RECORD_BYTES])
 {
     ms_le_put_u64(dst, last_term);
     dst[REVISION_BUMP_OLD_RECORD_BYTES] = REVISION_BUMP_RECORD_FORMAT;
+    ms_le_put_u64(dst + REVISION_BUMP_OLD_RECORD_BYTES + 1, min_revision);
 }
 
 #endif

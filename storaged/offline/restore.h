@@ -30,6 +30,7 @@ struct restore_options {
     const struct ms_conf_state *conf;
     /* A string that gives different IDs to clusters restored from the same backup. May be "". */
     const char *token;
+    uint64_t min_revision; /* The new cluster's revisions are above this one. May be 0. */
     /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.

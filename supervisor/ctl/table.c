@@ -118,7 +118,7 @@ const struct ctl_command ctl_commands[] = {
 
     {{"restore", NULL, 1, ANY, "restore FILE|DIR/N...",
       .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(STORAGE) |
-                 OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(JSON)},
+                 OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) | OPTION(JSON)},
      "create a new --data-dir from a backup",
      "The source may also be the data directory of a surviving member. If several\nsources are "
      "given, the one with the most up-to-date log is used.\n",

@@ -291,6 +291,37 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
     node_finish(&node);
 }
 
+/* The first restore puts the revision ahead of the clock, so the second one needs the option. */
+Test(backup, a_restore_stays_above_the_minimum_revision)
+{
+    name_backup();
+    node_start(&node, NULL);
+    for (int round = 0; round < 2; round++) {
+        const char *minimum = round == 0 ? "80000000000000" : "90000000000000";
+        const char *revision;
+
+        cr_assert(round == 0 || unlink(backup_path) == 0);
+        cr_assert_eq(back_up(&node), 0, "%s", out);
+        node_stop(&node);
+        cr_assert(files_remove_tree(node.data_dir));
+        cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", node.data_dir), 0);
+        cr_assert_eq(strstr(out, "--min-revision") != NULL, round == 1, "%s", out);
+        cr_assert(files_remove_tree(node.data_dir));
+        cr_assert_eq(RUN(node_ctl(), "restore", backup_path, "--data-dir", node.data_dir,
+                         "--min-revision", minimum),
+                     0);
+        cr_assert_null(strstr(out, "warning"), "%s", out);
+        node_start(&node, NULL);
+        put_numbers(1);
+        admin_command(&node, "snapshot\n", out, sizeof(out));
+        revision = strstr(out, "revision ");
+        cr_assert_not_null(revision, "%s", out);
+        cr_assert_gt(strtoull(revision + strlen("revision "), NULL, 10),
+                     strtoull(minimum, NULL, 10));
+    }
+    node_finish(&node);
+}
+
 /* ---- clusters -------------------------------------------------------------------------------- */
 
 static struct cluster cluster;

@@ -397,6 +397,14 @@ static int report(const struct restore *restore, struct ms_err *err)
     json_t *info;
     int done;
 
+    if (event->is_ahead_of_clock != 0 && restore->request.min_revision == 0) {
+        (void)fprintf(stderr,
+                      "warning: the revision or term of %s is ahead of this machine's clock, so "
+                      "revisions from an earlier restore may be reused; if this data was restored "
+                      "before, restore it again with --min-revision set to the highest revision "
+                      "that clients may have seen\n",
+                      restore->source.name);
+    }
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
     if (arguments_has(restore->arguments, OPTION_JSON)) {
         info = json_pack(
@@ -455,6 +463,7 @@ static int run(struct restore *restore, struct ms_err *err)
         (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s",
                        restore->token);
         restore->request.digest = restore->source.info.digest;
+        restore->request.min_revision = restore->arguments->number[OPTION_MIN_REVISION];
         rc = build_data_dir(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;

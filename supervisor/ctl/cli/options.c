@@ -44,6 +44,8 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_RAFT_LOG] = {"--raft-log", "wal|rocksdb", .help = "Raft log backend of the new node"},
     [OPTION_TOKEN] = {"--token", "TEXT",
                       .help = "distinguishes clusters restored from the same backup"},
+    [OPTION_MIN_REVISION] = {"--min-revision", "N", "use only revisions above N", .min = 1,
+                             .max = UINT64_C(1) << 62},
     [OPTION_LEARNER] = {"--learner", "", .help = NULL},
     [OPTION_ENDPOINTS] = {"--endpoints", "URLS",
                           "comma-separated node URLs (default: the local node)", 'e',

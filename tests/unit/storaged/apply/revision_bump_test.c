@@ -31,7 +31,7 @@ static void machine_init_with(struct machine *machine, const struct engine_kind 
     fixture_make_dir(machine->dir);
     MUST(kind->create(machine->dir, &machine->engine, err));
     MUST(engine_install_begin(machine->engine, &sink, err));
-    revision_bump_encode_record(5, value);
+    revision_bump_encode_record(5, 0, value);
     MUST(sink.record(sink.ctx, name, sizeof(name), value, record_bytes, err));
     MUST(engine_install_finish(machine->engine, &info, err));
     MUST(apply_create(machine->engine, &machine->apply, err));
@@ -181,4 +181,26 @@ Test(revision_bump, revisions_never_go_backwards)
     }
     cr_assert_eq(revision_bump_next_revision(term, backups[3]), term * REVISION_BUMP_LONG_PER_TERM);
     cr_assert_gt(revision_bump_next_revision(term, UINT64_C(1) << 52), UINT64_C(1) << 52);
+}
+
+Test(revision_bump, a_backup_that_is_ahead_of_the_clock_is_recognized)
+{
+    const raft_term now = revision_bump_first_term(NOW_MS, 5);
+    const struct {
+        struct ms_store_meta backup;
+        bool follows_clock;
+    } cases[] = {
+        {{.applied_term = 5, .revision = 100}, true},
+        {{.applied_term = now - 1, .revision = (now - 1) * REVISION_BUMP_PER_TERM}, true},
+        {{.applied_term = now - 1, .revision = (now - 1) * REVISION_BUMP_LONG_PER_TERM}, true},
+        {{.applied_term = now, .revision = 100}, false},
+        {{.applied_term = 5, .revision = now * REVISION_BUMP_PER_TERM}, false},
+        {{.applied_term = 5, .revision = now * REVISION_BUMP_LONG_PER_TERM}, false},
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        cr_assert_eq(revision_bump_follows_clock(NOW_MS, &cases[i].backup), cases[i].follows_clock,
+                     "case %zu", i);
+    }
+    cr_assert(!revision_bump_follows_clock(1000, &cases[0].backup));
 }
