@@ -259,8 +259,24 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
                           item->key_bytes, (unsigned long long)step->command->lease.lease);
     }
     if (rc == MS_OK) {
+        old.lease = 0; /* detach_all() has already removed the attachment record. */
         rc = apply_change(step, &change, &old);
         (*sub)++;
+    }
+    return rc;
+}
+
+/* Removes the attachment records in their stored order, which is much faster than in key order. */
+static int detach_all(struct apply_step *step, const struct attached_keys *keys)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < keys->count && rc == MS_OK; i++) {
+        const struct ms_kv kv = {.lease = step->command->lease.lease,
+                                 .mod_revision = keys->items[i].mod_revision,
+                                 .sub = keys->items[i].sub};
+
+        rc = lease_table_detach(step->apply->engine, &kv, step->err);
     }
     return rc;
 }
@@ -273,6 +289,9 @@ static int delete_keys(struct apply_step *step, uint32_t *deleted)
 
     if (rc == MS_OK && keys.failed) {
         rc = ms_err_set(step->err, MS_ENOMEM, 0, "out of memory collecting the keys of a lease");
+    }
+    if (rc == MS_OK) {
+        rc = detach_all(step, &keys);
     }
     if (rc == MS_OK && keys.count > 0) {
         qsort_r(keys.items, keys.count, sizeof(keys.items[0]), compare_attached, keys.bytes);
@@ -290,12 +309,7 @@ int apply_revoke(struct apply_step *step)
     uint32_t deleted = 0;
     int rc = delete_keys(step, &deleted);
 
-    /*
-     * A lease that belongs to a single key (MS_OP_OWN_LEASE) was already revoked when that key was
-     * deleted.
-     */
-    if (rc == MS_OK &&
-        lease_table_find(step->apply->lease_table, step->command->lease.lease) != NULL) {
+    if (rc == MS_OK) {
         rc = lease_table_revoke(step->apply->lease_table, step->apply->engine,
                                 step->command->lease.lease, step->err);
     }
