@@ -20,7 +20,7 @@ struct machine {
  * record exists.
  */
 static void machine_init_with(struct machine *machine, const struct engine_kind *kind,
-                              size_t record_bytes)
+                              size_t record_bytes, uint64_t min_revision)
 {
     static const struct engine_snapshot_info info = {
         .meta = {.applied = 1, .applied_term = 5, .revision = 100, .compact_revision = 10}};
@@ -31,7 +31,7 @@ static void machine_init_with(struct machine *machine, const struct engine_kind 
     fixture_make_dir(machine->dir);
     MUST(kind->create(machine->dir, &machine->engine, err));
     MUST(engine_install_begin(machine->engine, &sink, err));
-    revision_bump_encode_record(5, 0, value);
+    revision_bump_encode_record(5, min_revision, value);
     MUST(sink.record(sink.ctx, name, sizeof(name), value, record_bytes, err));
     MUST(engine_install_finish(machine->engine, &info, err));
     MUST(apply_create(machine->engine, &machine->apply, err));
@@ -39,7 +39,7 @@ static void machine_init_with(struct machine *machine, const struct engine_kind 
 
 static void machine_init(struct machine *machine, const struct engine_kind *kind)
 {
-    machine_init_with(machine, kind, REVISION_BUMP_RECORD_BYTES);
+    machine_init_with(machine, kind, REVISION_BUMP_RECORD_BYTES, 0);
 }
 
 static void machine_fini(struct machine *machine)
@@ -148,7 +148,7 @@ Test(revision_bump, a_restore_by_an_old_build_replays_unchanged)
     for (size_t kind = 0; kind < ENGINE_KINDS; kind++) {
         struct machine m;
 
-        machine_init_with(&m, engine_kinds[kind], REVISION_BUMP_OLD_RECORD_BYTES);
+        machine_init_with(&m, engine_kinds[kind], REVISION_BUMP_OLD_RECORD_BYTES, 0);
         cr_assert_eq(begin_term(&m, UINT64_C(220000000000)).revision, UINT64_C(450560000000000));
         machine_fini(&m);
     }
@@ -203,4 +203,15 @@ Test(revision_bump, a_backup_that_is_ahead_of_the_clock_is_recognized)
                      "case %zu", i);
     }
     cr_assert(!revision_bump_follows_clock(1000, &cases[0].backup));
+}
+
+Test(revision_bump, the_bump_exceeds_the_minimum_revision)
+{
+    const raft_term term = revision_bump_first_term(NOW_MS, 5) + 1;
+    const uint64_t minimum = 2 * term * REVISION_BUMP_PER_TERM;
+    struct machine m;
+
+    machine_init_with(&m, engine_kinds[0], REVISION_BUMP_RECORD_BYTES, minimum);
+    cr_assert_gt(begin_term(&m, term).revision, minimum);
+    machine_fini(&m);
 }
