@@ -26,15 +26,27 @@
  * Updates log_stalled, and logs a message whenever the value changes. Followers run this check too,
  * because their clients depend on the local disk as well.
  */
-static void check_disk(struct health *health, uint64_t waits_ms)
+static void check_disk(struct health *health, uint64_t waits_ms, bool has_storaged)
 {
     const bool stalled = waits_ms > health->config->election_timeout_ms;
+    const bool blamed_disk = health->log_stalled && health->restart_ticks == 0;
 
-    if (stalled && !health->log_stalled) {
+    /* A restarted storaged gets an election timeout for the writes that have waited for it. */
+    if (!has_storaged) {
+        health->restart_ticks = health->election_ticks;
+    } else if (health->restart_ticks > 0) {
+        health->restart_ticks--;
+    }
+    if (stalled && health->restart_ticks == 0 && !blamed_disk) {
         ms_log(MS_LOG_WARN, "the log disk is stalled: this node cannot persist writes",
                MS_F_U64("waited_ms", waits_ms));
+    } else if (stalled && !health->log_stalled) {
+        ms_log(MS_LOG_WARN,
+               "storaged is restarting: this node cannot persist writes until it is ready",
+               MS_F_U64("waited_ms", waits_ms));
     } else if (!stalled && health->log_stalled) {
-        ms_log_plain(MS_LOG_INFO, "the log disk is no longer stalled");
+        ms_log_plain(MS_LOG_INFO, blamed_disk ? "the log disk is no longer stalled"
+                                              : "storaged is persisting writes again");
     }
     health->log_stalled = stalled;
 }
@@ -94,9 +106,10 @@ static void check_commit(struct health *health)
     health->quorum_stalled = stalled;
 }
 
-void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms)
+void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms,
+                 bool has_storaged)
 {
-    check_disk(health, log_pending_ms);
+    check_disk(health, log_pending_ms, has_storaged);
     check_leader(health, raft);
     check_commit(health);
 }

@@ -28,6 +28,8 @@ struct health {
     uint64_t election_ticks;
 
     bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
+    /* Ticks for which pending writes are still attributed to a restart of storaged. */
+    uint64_t restart_ticks;
     uint64_t silent_ticks; /* Ticks since the last message from the leader. */
     raft_index commit;     /* Commit index at the last tick. */
     /*
@@ -51,9 +53,11 @@ struct health {
 
 /*
  * Updates log_stalled and quorum_stalled, and makes the core forget a silent leader. log_pending_ms
- * is the age of the oldest unacknowledged log write. Call it on every tick.
+ * is the age of the oldest unacknowledged log write. has_storaged is false while storaged is
+ * restarting. Call it on every tick.
  */
-void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms);
+void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms,
+                 bool has_storaged);
 
 /* Records that a new leader has become known. */
 void health_leader_changed(struct health *health);

@@ -66,7 +66,7 @@ static const char *reason_text(enum leader_transfer_reason reason)
     case LEADER_TRANSFER_REMOVED:
         return "this node is no longer a voter";
     case LEADER_TRANSFER_DISK_STALLED:
-        return "the log disk has been stalled for an election timeout";
+        return "a log write has been pending for an election timeout";
     case LEADER_TRANSFER_DISK_FULL:
         return "this node is out of disk space";
     case LEADER_TRANSFER_DIVERGED:

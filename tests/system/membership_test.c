@@ -387,6 +387,9 @@ Test(membership, node_removed_while_down_exits_on_restart)
     ASSERT_CTL(ctl(leader, "member remove %u", away), 0);
     spawn(away, peer_urls(1, 2, 3, 0), false);
     expect_exit(away, 0);
+    cr_assert_not(node_log_has(&peers[away].node, "peer rejected this node"));
+    cr_assert_not(node_log_has(&peers[leader].node, "is not in the membership"));
+    cr_assert_not(node_log_has(&peers[away].node, "=null"));
     finish(leader, away % 3 + 1, 0);
 }
 
