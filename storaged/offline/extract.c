@@ -47,12 +47,14 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
                  struct ms_err *err)
 {
     struct extract *extract = ctx;
-    int rc = snapshot_writer_begin(extract->writer, &summary->info, summary->engine_name, err);
+    struct engine_snapshot_info info = summary->info;
+    int rc = snapshot_log_suffix_base(extract->check.log, &info, err);
 
+    if (rc == MS_OK) {
+        rc = snapshot_writer_begin(extract->writer, &info, summary->engine_name, err);
+    }
     snapshot_writer_sink(extract->writer, next);
-    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, summary->info.meta.applied,
-                                                   next, err)
-                       : rc;
+    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, &info, next, err) : rc;
 }
 
 /*
@@ -72,9 +74,6 @@ static int write_log_only(struct extract *extract, struct ms_err *err)
     rc = log_store_conf(extract->check.log, extract->check.state.last_index, summary->info.conf,
                         sizeof(summary->info.conf), &summary->info.conf_bytes, &index, err);
     if (rc == MS_OK || rc == MS_ENOENT) {
-        rc = snapshot_log_suffix_base(extract->check.log, &summary->info, err);
-    }
-    if (rc == MS_OK) {
         rc = begin(extract, summary, &sink, err);
     }
     free(summary);

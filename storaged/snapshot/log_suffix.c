@@ -5,9 +5,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/kv/command_version.h"
 #include "common/le.h"
 
 #define NAME_BYTES   9
@@ -19,12 +21,27 @@
 struct suffix_writer {
     const struct engine_sink *sink;
     uint64_t created_ms;
+    uint32_t cluster_version; /* The version in the backup's header. */
     raft_index next;
     uint8_t *value; /* Growable buffer for the value of the backup record that is being written. */
     size_t capacity;
     int status;
     struct ms_err *err;
 };
+
+/* Returns the cluster version that a log entry sets, or 0 if it sets none. */
+static uint32_t version_set_by(const struct log_entry *entry)
+{
+    struct ms_command command;
+
+    if (entry->type != MS_ENTRY_NORMAL ||
+        ms_command_decode(entry->data, entry->data_bytes, &command) != MS_OK ||
+        command.kind != MS_COMMAND_CLUSTER_VERSION) {
+        return 0;
+    }
+    /* The header stores the version plus one. */
+    return (uint32_t)MIN(command.cluster_version, UINT32_MAX - 1);
+}
 
 /* The index is big-endian so that sorting records by name yields log order. */
 static void encode_name(raft_index index, uint8_t name[NAME_BYTES])
@@ -51,6 +68,12 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     size_t data_bytes = entry->type == MS_ENTRY_NORMAL ? entry->data_bytes : 0;
     uint8_t name[NAME_BYTES];
 
+    if (version_set_by(entry) > suffix_writer->cluster_version) {
+        suffix_writer->status =
+            ms_err_set(suffix_writer->err, MS_EAGAIN, 0,
+                       "the cluster version was raised during the backup; try again");
+        return false;
+    }
     suffix_writer->status = reserve_value(suffix_writer, HEADER_BYTES + data_bytes);
     if (suffix_writer->status != MS_OK) {
         return false;
@@ -67,11 +90,20 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     return suffix_writer->status == MS_OK;
 }
 
-int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
+static int overwritten(struct ms_err *err)
+{
+    return ms_err_set(err, MS_EAGAIN, 0,
+                      "a leader overwrote the end of the log during the backup; try again");
+}
+
+int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               const struct engine_sink *sink, struct ms_err *err)
 {
-    struct suffix_writer suffix_writer = {
-        .sink = sink, .created_ms = ms_clock_wall_ms(), .next = applied + 1, .err = err};
+    struct suffix_writer suffix_writer = {.sink = sink,
+                                          .created_ms = ms_clock_wall_ms(),
+                                          .cluster_version = info->cluster_version,
+                                          .next = info->meta.applied + 1,
+                                          .err = err};
     struct log_state before;
     struct log_state after;
     int rc = MS_OK;
@@ -86,10 +118,7 @@ int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
     }
     free(suffix_writer.value);
     log_store_state(log, &after);
-    return before.truncations == after.truncations
-               ? rc
-               : ms_err_set(err, MS_EAGAIN, 0,
-                            "a leader overwrote the end of the log during the backup; try again");
+    return before.truncations == after.truncations ? rc : overwritten(err);
 }
 
 static bool copy_first_entry(void *ctx, const struct log_entry *entry)
@@ -98,17 +127,14 @@ static bool copy_first_entry(void *ctx, const struct log_entry *entry)
     return false;
 }
 
-int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
-                             struct ms_err *err)
+static int skip_first_entry(struct log_store *log, struct engine_snapshot_info *info,
+                            struct ms_err *err)
 {
     const struct log_store_range range = {.low = 1, .high = 2, .max_bytes = 1};
     struct log_entry first = {.index = 0};
     struct log_state state;
     int rc;
 
-    if (info->meta.applied > 0) {
-        return MS_OK;
-    }
     log_store_state(log, &state);
     if (state.last_index == 0) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0, "nothing to back up: the log is empty");
@@ -123,6 +149,67 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
             (struct ms_store_meta){.applied = 1, .applied_term = first.term, .revision = 1};
     }
     return rc;
+}
+
+struct version_scan {
+    raft_index next;
+    uint32_t highest;
+};
+
+static bool scan_version(void *ctx, const struct log_entry *entry)
+{
+    struct version_scan *scan = ctx;
+    const uint32_t version = version_set_by(entry);
+
+    scan->next = entry->index + 1;
+    scan->highest = MAX(scan->highest, version);
+    return true;
+}
+
+int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
+                             struct ms_err *err)
+{
+    int rc = info->meta.applied == 0 ? skip_first_entry(log, info, err) : MS_OK;
+    struct version_scan scan = {.next = info->meta.applied + 1, .highest = info->cluster_version};
+    struct log_state before;
+    struct log_state after;
+
+    log_store_state(log, &before);
+    while (rc == MS_OK && scan.next <= before.last_index) {
+        const struct log_store_range range = {
+            .low = scan.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
+
+        rc = log_store_entries(log, &range, scan_version, &scan, err);
+    }
+    info->cluster_version = scan.highest;
+    log_store_state(log, &after);
+    return before.truncations == after.truncations ? rc : overwritten(err);
+}
+
+int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err *err)
+{
+    uint32_t required = MS_COMMAND_VERSION_UNKNOWN;
+    struct ms_command command;
+
+    if (entry->type != MS_ENTRY_NORMAL || entry->data_bytes == 0) {
+        return MS_OK;
+    }
+    if (ms_command_decode(entry->data, entry->data_bytes, &command) == MS_OK) {
+        struct ms_op_tree *scratch = malloc(sizeof(*scratch));
+
+        if (scratch == NULL) {
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory while checking a log entry");
+        }
+        required = ms_command_required_version(&command, scratch);
+        free(scratch);
+    }
+    if (required > ms_version_cluster_max()) {
+        return ms_err_set(err, MS_EVERSION, 0,
+                          "this build does not know the command in log entry %ju; use the version "
+                          "of metastore that wrote the entry, or a later one",
+                          (uintmax_t)entry->index);
+    }
+    return ms_version_check_cluster(version_set_by(entry), "the log", err);
 }
 
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,

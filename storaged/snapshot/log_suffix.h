@@ -27,18 +27,20 @@
 /*
  * Adjusts *info for a node that has not applied any entry yet, so that *info describes the state
  * after the first log entry. That entry is a leader's initial entry and does not change the store.
- * Does nothing if entries have been applied. Returns MS_EUNAVAILABLE if nothing has been applied
- * and the log is empty.
+ * Also raises info->cluster_version to the highest version that an unapplied entry sets, so that an
+ * older release rejects the backup. Returns MS_EUNAVAILABLE if nothing has been applied and the log
+ * is empty. Errors from the log are passed on.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                              struct ms_err *err);
 
 /*
- * Writes to sink the durable log entries whose index is greater than `applied`. May be called from
- * any thread. Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Errors
- * from the log and the sink are passed on.
+ * Writes to sink the durable log entries after the applied index in *info, which
+ * snapshot_log_suffix_base() has adjusted. May be called from any thread. Returns MS_EAGAIN if a
+ * leader overwrote the end of the log during the call, or has raised the cluster version since the
+ * adjustment. Errors from the log and the sink are passed on.
  */
-int snapshot_log_suffix_write(struct log_store *log, raft_index applied,
+int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               const struct engine_sink *sink, struct ms_err *err);
 
 /* A decoded log suffix record. entry.data points into the record's value. */
@@ -52,6 +54,12 @@ static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 {
     return name[0] == ENGINE_RECORD_LOG_SUFFIX;
 }
+
+/*
+ * Returns MS_EVERSION if this build could not apply the log entry in any cluster version that it
+ * supports, or MS_ENOMEM.
+ */
+int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err *err);
 
 /* Decodes a log suffix record. Fails with MS_ECORRUPT. */
 int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uint8_t *value,

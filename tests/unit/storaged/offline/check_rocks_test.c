@@ -42,9 +42,15 @@ static struct log_store *open_log(void)
 
 static void append(struct log_store *store, raft_index index)
 {
-    const struct log_entry entry = {
-        .term = 2, .index = index, .data = (const uint8_t *)"entry", .data_bytes = 5};
+    const struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"entry", .key_bytes = 5};
+    uint8_t data[128];
+    const struct log_entry entry = {.term = 2,
+                                    .index = index,
+                                    .data = data,
+                                    .data_bytes = (uint32_t)ms_command_encoded_bytes(&put)};
 
+    ms_command_encode(&put, data);
     MUST(log_store_append(store, &entry, 1, NULL, err));
     MUST(log_store_sync(store, err));
 }

@@ -24,9 +24,13 @@ static struct log_store *open_log(void)
 /* Appends entries after the snapshot, one per batch, as a running node would. */
 static void extend_log(void)
 {
-    static const uint8_t data[300];
+    static uint8_t data[300];
+    const uint8_t zeros[sizeof(data)] = {0};
+    struct ms_command put = {.kind = MS_COMMAND_PUT, .key = zeros, .key_bytes = 1, .value = zeros};
     struct log_store *store = open_log();
 
+    put.value_bytes = sizeof(data) - ms_command_encoded_bytes(&put);
+    ms_command_encode(&put, data);
     for (raft_index i = 1; i <= MORE_ENTRIES; i++) {
         const struct log_entry entry = {
             .term = 2, .index = site.meta.applied + i, .data = data, .data_bytes = sizeof(data)};

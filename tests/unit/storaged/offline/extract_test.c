@@ -5,6 +5,8 @@
 #include "storaged/offline/extract.h"
 
 #include "common/clock.h"
+#include "common/kv/state_check.h"
+#include "common/version.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 #define ENTRIES 3
@@ -103,6 +105,132 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1,
                  "every entry except the second must add a key");
     snapshot_files_close(files);
+    site_fini(&site);
+}
+
+/* Restores the site's backup, and appends one entry that is not known to be committed. */
+static void restore_and_append(struct site *site, const uint8_t *data, size_t len_bytes)
+{
+    struct log_entry entry = {.data = data, .data_bytes = (uint32_t)len_bytes};
+    struct log_store *store;
+    struct log_state state;
+    uint64_t cluster_id;
+
+    site_init(site, &memory_kind);
+    MUST(site_restore(site, &cluster_id, err));
+    store = open_log(site);
+    log_store_state(store, &state);
+    entry.term = state.hard_state.term;
+    entry.index = state.last_index + 1;
+    MUST(log_store_append(store, &entry, 1, &state.hard_state, err));
+    MUST(log_store_sync(store, err));
+    log_store_destroy(store);
+}
+
+/* Writes the backup of a running node without a leader, and returns its cluster version. */
+static uint32_t back_up_with_log(struct site *site)
+{
+    static uint8_t bytes[1 << 22];
+    static struct snapshot_summary summary;
+    const struct check_events events = {site_on_finding, site_on_progress, site};
+    struct log_store *store = open_log(site);
+    struct engine_snapshot *snapshot;
+    struct snapshot_files *files;
+    uint64_t size_bytes;
+    char path[400];
+    int from;
+    int to = open(site->backup, O_RDWR | O_TRUNC | O_CLOEXEC);
+
+    site_path(site, "theirs", path);
+    MUST(snapshot_files_open(path, &files, err));
+    MUST(engine_snapshot_begin(site->engine, &snapshot, err));
+    MUST(snapshot_files_write_backup(files, site->engine, snapshot, store, NULL, &from, &size_bytes,
+                                     err));
+    engine_snapshot_end(site->engine, snapshot);
+    snapshot_files_close(files);
+    log_store_destroy(store);
+    cr_assert_eq(read(from, bytes, sizeof(bytes)), (ssize_t)size_bytes);
+    cr_assert_eq(pwrite(to, bytes, size_bytes, 0), (ssize_t)size_bytes);
+    /* The header is read even if the rest of the file is rejected. */
+    (void)check_file(to, site->backup, &events, &summary, NULL);
+    (void)close(from);
+    (void)close(to);
+    return summary.info.cluster_version;
+}
+
+Test(extract, backup_is_labeled_with_a_version_that_its_log_suffix_sets)
+{
+    static struct snapshot_summary summary;
+    static struct site site;
+    const struct check_events events = {site_on_finding, site_on_progress, &site};
+    const struct ms_command raise = {.kind = MS_COMMAND_CLUSTER_VERSION,
+                                     .cluster_version = MS_CLUSTER_VERSION_2};
+    uint8_t data[128];
+    uint64_t cluster_id;
+    int fd;
+
+    ms_command_encode(&raise, data);
+    restore_and_append(&site, data, ms_command_encoded_bytes(&raise));
+    cr_assert_eq(back_up_with_log(&site), MS_CLUSTER_VERSION_2);
+    MUST(extract(&site, err));
+    fd = open(site.backup, O_RDONLY | O_CLOEXEC);
+    MUST(check_file(fd, site.backup, &events, &summary, err));
+    (void)close(fd);
+    cr_assert_eq(summary.info.cluster_version, MS_CLUSTER_VERSION_2);
+    site.digest = summary.digest;
+    MUST(site_restore(&site, &cluster_id, err));
+    site_fini(&site);
+}
+
+/* Asserts that every offline operation rejects the entry, with a message that contains `text`. */
+static void assert_not_understood(const uint8_t *data, size_t len_bytes, const char *text)
+{
+    static struct site site;
+    const struct check_options options = {.config = &site.config,
+                                          .events = {site_on_finding, site_on_progress, &site}};
+    uint64_t cluster_id;
+    struct ms_err cause;
+
+    restore_and_append(&site, data, len_bytes);
+    cr_assert_eq(check_node(&options, &cause), MS_EVERSION);
+    cr_assert_not_null(strstr(cause.text, text), "%s", cause.text);
+    cr_assert_eq(extract(&site, &cause), MS_EVERSION);
+    (void)back_up_with_log(&site);
+    cr_assert_eq(site_check_backup(&site, &cause), MS_EVERSION);
+    cr_assert_not_null(strstr(cause.text, text), "%s", cause.text);
+    cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_EVERSION);
+    cr_assert_eq(rmdir(site.node_dir), 0, "the restore must not write anything");
+    site_fini(&site);
+}
+
+Test(extract, unknown_entry_fails_the_check_and_the_restore)
+{
+    const struct ms_command raise = {.kind = MS_COMMAND_CLUSTER_VERSION, .cluster_version = 77};
+    uint8_t data[128];
+
+    ms_command_encode(&raise, data);
+    assert_not_understood(data, ms_command_encoded_bytes(&raise), "requires cluster version 77");
+    memset(data, 0x7f, sizeof(data));
+    assert_not_understood(data, sizeof(data), "does not know the command in log entry");
+}
+
+Test(extract, replay_rejects_a_command_that_precedes_its_cluster_version)
+{
+    static struct site site;
+    const struct ms_check check = {.count = 1};
+    uint8_t data[MS_COMMAND_HEADER_BYTES + MS_CHECK_BYTES_MAX];
+    const struct ms_command command = {.kind = MS_COMMAND_STATE_CHECK,
+                                       .body_bytes =
+                                           ms_check_encode(&check, data + MS_COMMAND_HEADER_BYTES)};
+    uint64_t cluster_id;
+    struct ms_err cause;
+
+    ms_command_encode_header(&command, data);
+    restore_and_append(&site, data, ms_command_encoded_bytes(&command));
+    MUST(extract(&site, err));
+    MUST(site_check_backup(&site, err));
+    cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_EVERSION);
+    cr_assert_not_null(strstr(cause.text, "cannot apply log entry"), "%s", cause.text);
     site_fini(&site);
 }
 
