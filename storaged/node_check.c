@@ -217,27 +217,53 @@ static bool list_members(const struct store_node *node, struct ms_check *out)
     return out->count > 0;
 }
 
-/* Begins a check: on the leader periodically, and on any member that wants one once it is current.
+static bool has_own_alarm(const struct store_node *node)
+{
+    return state_check_has_alarm(latest_check(node), node->options.config->id);
+}
+
+bool node_check_owes_alarm(const struct store_node *node)
+{
+    struct ms_check members;
+
+    return node->parts.quarantine.is_active && !has_own_alarm(node) &&
+           apply_cluster_version(node->parts.apply) >= MS_CLUSTER_VERSION_2 &&
+           list_members(node, &members) &&
+           ms_check_find(&members, node->options.config->id) < members.count;
+}
+
+/*
+ * Begins a check: on the leader periodically, and on any member that wants one once it is current.
+ * A repair depends on checks, so a member that is being repaired ignores an interval of 0.
  */
 static void begin_if_due(struct store_node *node, struct ms_instant now)
 {
     const struct state_check *latest = latest_check(node);
+    const bool is_quarantined = node->parts.quarantine.is_active;
+    const bool is_wanted = node->check.is_wanted || node_check_owes_alarm(node);
     struct ms_raft_status status;
     struct ms_check begin;
 
-    if (node->options.config->state_check_interval_ms == 0 ||
+    if ((node->options.config->state_check_interval_ms == 0 &&
+         !(is_wanted && (is_quarantined || has_own_alarm(node)))) ||
         apply_cluster_version(node->parts.apply) < MS_CLUSTER_VERSION_2 ||
-        !(node->check.is_wanted || is_periodic_check_due(node, now)) ||
+        !(is_wanted || is_periodic_check_due(node, now)) ||
         ms_status_page_read(node->options.page, false, &status) != MS_OK || status.leader == 0 ||
         applier_meta(node->applier)->applied < status.catch_up_index ||
-        !(node->check.is_wanted || status.role == MS_RAFT_LEADER)) {
+        !(is_wanted || status.role == MS_RAFT_LEADER)) {
         return;
     }
     begin.round = 0;
     begin.disputed = false;
     /* A sole member has no one to compare with. It needs a check only to clear earlier alarms. */
-    if (list_members(node, &begin) &&
-        (begin.count > 1 || node->check.has_alarms || latest->decision.has_conflict)) {
+    if (list_members(node, &begin) && (begin.count > 1 || is_quarantined ||
+                                       node->check.has_alarms || latest->decision.has_conflict)) {
+        const size_t self = ms_check_find(&begin, node->options.config->id);
+
+        /* A quarantined member reports no hash, so it raises its own alarm. */
+        if (is_quarantined && self < begin.count) {
+            begin.members[self].flags |= MS_CHECK_DIVERGED;
+        }
         node->check.begin_at = propose(node, &begin, now);
     } else {
         node->check.is_wanted = false;
@@ -293,6 +319,9 @@ static void act_on_decision(struct store_node *node)
         return;
     }
     if (check->done.hash == decision->hash) {
+        if (has_own_alarm(node) && owes_report(node)) {
+            return; /* A repaired member counts as a copy until its report has cleared the alarm. */
+        }
         check->done.is_handled = true;
         if (check->done.is_copy) {
             set_copy(node, false);

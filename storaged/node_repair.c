@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "storaged/apply/state_check.h"
+#include "storaged/disk/node_dirs.h"
 #include "storaged/node_private.h"
 
 /* ---- keeping the diverged state ---- */
@@ -20,9 +21,12 @@ static void keep_state(void *ctx)
 {
     struct node_repair *repair = ctx;
 
-    repair->status =
-        quarantine_keep_state(&repair->config, repair->engine, repair->snapshot,
-                              repair->state_bytes, &repair->thread.cancel, &repair->err);
+    repair->status = quarantine_discard_kept(&repair->config, &repair->err);
+    if (repair->status == MS_OK && !repair->is_moved) {
+        repair->status =
+            quarantine_keep_state(&repair->config, repair->engine, repair->snapshot,
+                                  repair->state_bytes, &repair->thread.cancel, &repair->err);
+    }
 }
 
 static void store_quarantine(struct store_node *node)
@@ -41,8 +45,10 @@ static void end_keeping(struct store_node *node)
     if (node->repair.status != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot keep the diverged state", &node->repair.err);
     }
-    node->parts.quarantine.is_state_kept = true;
-    store_quarantine(node);
+    if (node->parts.quarantine.is_active) {
+        node->parts.quarantine.is_state_kept = true;
+        store_quarantine(node);
+    }
 }
 
 static void start_keeping(struct store_node *node)
@@ -54,11 +60,27 @@ static void start_keeping(struct store_node *node)
     repair->config = *node->options.config;
     repair->engine = node->parts.engine;
     repair->state_bytes = stats.used_bytes;
+    repair->is_moved = node->parts.quarantine.is_active && engine_is_on_disk(repair->engine);
     repair->status = engine_snapshot_begin(repair->engine, &repair->snapshot, &repair->err);
     if (repair->status == MS_OK) {
         work_thread_start(&repair->thread);
     } else {
         end_keeping(node);
+    }
+}
+
+void node_repair_keep_disputed(struct store_node *node)
+{
+    const struct state_check *check = apply_state_check(node->parts.apply);
+    const raft_index applied = applier_meta(node->applier)->applied;
+
+    if ((check->latest.disputed || check->decision.has_conflict) &&
+        !node->parts.quarantine.is_active && !node->repair.thread.busy &&
+        node->repair.kept_index != applied) {
+        ms_log_plain(MS_LOG_WARN, "this member's state is disputed and is about to be replaced by "
+                                  "the leader's snapshot; keeping it in " NODE_DIR_DIVERGED);
+        node->repair.kept_index = applied;
+        start_keeping(node);
     }
 }
 
@@ -119,17 +141,33 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 
 /* ---- telling the other components ---- */
 
+/*
+ * Returns true if this member's state is known to be wrong. The alarm of a repaired member does not
+ * count, because the check that clears it may depend on a snapshot from that member. A dispute does
+ * not count either, for the same reason. Whoever installs a snapshot counts as a copy, and cannot
+ * decide the dispute.
+ */
+static bool is_wrong(const struct store_node *node)
+{
+    const struct quarantine *quarantine = &node->parts.quarantine;
+
+    return quarantine->is_active ||
+           (!quarantine->is_copy &&
+            state_check_has_alarm(apply_state_check(node->parts.apply), node->options.config->id));
+}
+
 /* Sends STATE_STATUS on a change, and repeats it for a raftd that may have restarted. */
 static void notify_raftd(struct store_node *node, raft_index wanted_index, struct ms_instant now)
 {
-    const struct ms_check *latest = &apply_state_check(node->parts.apply)->latest;
+    const struct state_check *check = apply_state_check(node->parts.apply);
+    const struct ms_check *latest = &check->latest;
     struct ms_state_status status = {.repair_index = wanted_index,
-                                     .is_quarantined = node->parts.quarantine.is_active};
+                                     .is_quarantined = is_wrong(node)};
     struct node_repair *repair = &node->repair;
     node_id diverged[MS_STATUS_MEMBERS_MAX];
 
     for (size_t i = 0; i < latest->count; i++) {
-        if ((latest->members[i].flags & MS_CHECK_DIVERGED) != 0) {
+        if (state_check_is_suspect(check, latest->members[i].id)) {
             diverged[status.diverged_count++] = latest->members[i].id;
         }
     }
@@ -149,9 +187,7 @@ static void enforce(struct store_node *node)
 {
     const bool is_quarantined = node->parts.quarantine.is_active;
 
-    snapshot_outgoing_forbid(
-        node->out, is_quarantined || state_check_is_suspect(apply_state_check(node->parts.apply),
-                                                            node->options.config->id));
+    snapshot_outgoing_forbid(node->out, is_wrong(node));
     if (node->options.metrics != NULL) {
         ms_metrics_set(node->options.metrics, MS_METRIC_STATE_QUARANTINED, is_quarantined);
     }
@@ -178,6 +214,8 @@ int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_er
         /* There is no step to take. */
     } else if (!quarantine->is_state_kept) {
         start_keeping(node);
+    } else if (node_check_owes_alarm(node)) {
+        /* The repair waits for the alarm, so that the operator always learns of it. */
     } else if (!snapshot_incoming_completed(node->in, &file) || file.index < repair->min_index) {
         wanted_index = repair->min_index;
     } else if (applier_meta(node->applier)->applied >= file.index) {

@@ -8,8 +8,9 @@
  *        8    8  1 if the check is disputed, otherwise 0; always 0 in a command
  *       16    .  members, each: 8 id, 8 hash, 4 flags (enum ms_check_flag bits), 4 CPU milliseconds
  *
- * A command with round 0 begins a check among the listed members. Any other command reports the
- * hashes of the listed members for that round.
+ * A command with round 0 begins a check among the listed members, and raises the alarm of those
+ * that it marks with MS_CHECK_DIVERGED. Any other command reports the hashes of the listed members
+ * for that round.
  */
 #ifndef METASTORE_COMMON_KV_STATE_CHECK_H
 #define METASTORE_COMMON_KV_STATE_CHECK_H
@@ -32,7 +33,7 @@ enum ms_check_flag {
     MS_CHECK_REPORTED = 2, /* the hash is valid */
     /* the state came from another member's snapshot, and no check has confirmed it since */
     MS_CHECK_COPY = 4,
-    MS_CHECK_DIVERGED = 8, /* the member's last conclusive comparison failed */
+    MS_CHECK_DIVERGED = 8, /* the member failed its last conclusive check, or entered quarantine */
 };
 
 struct ms_check_member {

@@ -82,7 +82,7 @@ static void begin_round(struct state_check *check, const struct ms_check *comman
         const size_t before = ms_check_find(&check->latest, member->id);
 
         next.members[i].id = member->id;
-        next.members[i].flags = member->flags & MS_CHECK_VOTER;
+        next.members[i].flags = member->flags & (MS_CHECK_VOTER | MS_CHECK_DIVERGED);
         if (before < check->latest.count) {
             next.members[i].flags |= check->latest.members[before].flags & MS_CHECK_DIVERGED;
             next.members[i].cpu_ms = check->latest.members[before].cpu_ms;
@@ -167,8 +167,11 @@ void state_check_disarm(struct state_check *check, node_id id)
 
 bool state_check_is_suspect(const struct state_check *check, node_id id)
 {
-    return check->latest.disputed || check->decision.has_conflict ||
-           state_check_has_alarm(check, id);
+    const struct ms_check *latest = &check->latest;
+
+    return id != 0 && state_check_has_alarm(check, id) &&
+           (check->decision.is_conclusive ||
+            !has_flag(&latest->members[ms_check_find(latest, id)], MS_CHECK_COPY));
 }
 
 /* ---- storage ---- */

@@ -52,7 +52,10 @@ bool state_check_has_alarm(const struct state_check *check, node_id id);
  */
 void state_check_disarm(struct state_check *check, node_id id);
 
-/* Returns true if the member's state is suspect, so that it must not be copied to others. */
+/*
+ * Returns true if the member has an alarm and is not known to be repaired. A member counts as
+ * repaired if it has reported the hash of a copy, and the round has not reached a decision.
+ */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 
 #endif

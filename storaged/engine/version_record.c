@@ -33,3 +33,11 @@ int version_record_store(struct engine *engine, uint32_t version, struct ms_err 
     ms_le_put_u32(value, version);
     return engine_record_put(engine, record_name, sizeof(record_name), value, sizeof(value), err);
 }
+
+int version_record_export(const struct engine_sink *sink, uint32_t version, struct ms_err *err)
+{
+    uint8_t value[RECORD_BYTES];
+
+    ms_le_put_u32(value, version);
+    return sink->record(sink->ctx, record_name, sizeof(record_name), value, sizeof(value), err);
+}

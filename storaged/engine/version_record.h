@@ -18,4 +18,7 @@ int version_record_load(struct engine *engine, uint32_t *out, struct ms_err *err
 /* Writes the cluster version in the open batch. */
 int version_record_store(struct engine *engine, uint32_t version, struct ms_err *err);
 
+/* Writes the record for a version to a sink. Returns the sink's error on failure. */
+int version_record_export(const struct engine_sink *sink, uint32_t version, struct ms_err *err);
+
 #endif

@@ -24,6 +24,11 @@
 #define FILE_BYTES      32
 #define TEMPORARY_NAME  NODE_FILE_QUARANTINE ".tmp"
 
+enum {
+    FLAG_STATE_KEPT = 1,
+    FLAG_PLACEHOLDER = 2,
+};
+
 static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_err *err)
 {
     *out_fd = open(config->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -64,7 +69,8 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
         rc = DISK_IO_ERROR(err, "cannot read %s/" NODE_FILE_QUARANTINE, config->node_dir);
     } else if (len_bytes == FILE_BYTES &&
                ms_le_get_u64(bytes + CHECKSUM_OFFSET) == XXH3_64bits(bytes, CHECKSUM_OFFSET)) {
-        loaded.is_state_kept = ms_le_get_u64(bytes) != 0;
+        loaded.is_state_kept = (ms_le_get_u64(bytes) & FLAG_STATE_KEPT) != 0;
+        loaded.has_placeholder = (ms_le_get_u64(bytes) & FLAG_PLACEHOLDER) != 0;
         loaded.index = ms_le_get_u64(bytes + 8);
         loaded.term = ms_le_get_u64(bytes + 16);
     }
@@ -87,7 +93,8 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
     if (rc != MS_OK) {
         return rc;
     }
-    ms_le_put_u64(bytes, quarantine->is_state_kept);
+    ms_le_put_u64(bytes, (quarantine->is_state_kept ? FLAG_STATE_KEPT : 0) |
+                             (quarantine->has_placeholder ? FLAG_PLACEHOLDER : 0));
     ms_le_put_u64(bytes + 8, quarantine->index);
     ms_le_put_u64(bytes + 16, quarantine->term);
     ms_le_put_u64(bytes + CHECKSUM_OFFSET, XXH3_64bits(bytes, CHECKSUM_OFFSET));
@@ -165,9 +172,7 @@ static int write_snapshot(const char *path, const struct engine *engine,
     return rc;
 }
 
-int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
-                          struct engine_snapshot *snapshot, uint64_t state_bytes,
-                          const atomic_bool *cancel, struct ms_err *err)
+int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     uint64_t newest;
@@ -177,17 +182,33 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
     if (rc == MS_OK) {
         rc = disk_dir_open(path, &dir_fd, err);
     }
-    if (rc == MS_OK && engine_is_on_disk(engine)) {
+    if (rc == MS_OK) {
         rc = state_epochs_scan(dir_fd, true, 0, &newest, err);
-    } else if (rc == MS_OK) {
+    }
+    if (rc == MS_OK) {
         rc = ms_dir_remove_files(dir_fd, NULL, path, err);
-        /* The leader's snapshot must fit as well. */
-        if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
-            rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
-        }
-        if (rc == MS_OK) {
-            rc = write_snapshot(path, engine, snapshot, cancel, err);
-        }
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
+                          struct engine_snapshot *snapshot, uint64_t state_bytes,
+                          const atomic_bool *cancel, struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int dir_fd = -1;
+    int rc = node_dirs_path(config, NODE_DIR_DIVERGED, path, err);
+
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, &dir_fd, err);
+    }
+    /* The leader's snapshot must fit as well. */
+    if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
+        rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
+    }
+    if (rc == MS_OK) {
+        rc = write_snapshot(path, engine, snapshot, cancel, err);
     }
     ms_file_close(dir_fd);
     return rc;

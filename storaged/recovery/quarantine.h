@@ -13,7 +13,7 @@
  * No step writes to the log, so the member keeps its entries, its term and its vote. The file is:
  *
  *   offset size (little-endian)
- *        0    8  1 once the diverged state has been kept, otherwise 0
+ *        0    8  flags: 1 once the diverged state has been kept, 2 if a placeholder is in use
  *        8    8  index of the snapshot to rebuild from, or 0
  *       16    8  term of that snapshot
  *       24    8  XXH3-64 of the preceding bytes
@@ -32,7 +32,8 @@
 struct quarantine {
     bool is_active;
     bool is_state_kept;
-    raft_index index; /* the snapshot to rebuild from; 0 if none has been received */
+    bool has_placeholder; /* the state is unreadable; see placeholder.h */
+    raft_index index;     /* the snapshot to rebuild from; 0 if none has been received */
     raft_term term;
     bool is_copy; /* NODE_FILE_COPIED exists; see MS_CHECK_COPY */
 };
@@ -58,11 +59,15 @@ int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
 
 /*
- * Replaces the contents of NODE_DIR_DIVERGED, which keeps only the latest diverged state. A memory
- * engine is written there as a snapshot file. For an on-disk engine the directory is only emptied,
- * and quarantine_move_state() fills it later. May be called from any thread. Returns MS_EAGAIN if
- * *cancel became true, MS_ENOSPC if the file would take space that the repair needs, or an error of
- * the engine or the disk.
+ * Creates or empties NODE_DIR_DIVERGED, which keeps only the latest diverged state. May be called
+ * from any thread. Returns MS_ENOSPC or MS_EIO on failure.
+ */
+int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err);
+
+/*
+ * Writes a state to NODE_DIR_DIVERGED as a snapshot file. May be called from any thread. Returns
+ * MS_EAGAIN if *cancel became true, MS_ENOSPC if the file would take space that the repair needs,
+ * or an error of the engine or the disk.
  */
 int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
                           struct engine_snapshot *snapshot, uint64_t state_bytes,

@@ -107,13 +107,13 @@ static void cancel_receiver(struct snapshot_incoming *in)
     }
 }
 
-void snapshot_incoming_collect(struct snapshot_incoming *in)
+int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err)
 {
     struct snapshot_receiver_progress state;
 
     (void)event_reset(in->event_fd);
     if (in->receiver == NULL) {
-        return;
+        return MS_OK;
     }
     snapshot_receiver_get_progress(in->receiver, &state);
     if (!in->canceling && state.begun && (!in->begun || state.offset != in->progress.offset)) {
@@ -125,18 +125,20 @@ void snapshot_incoming_collect(struct snapshot_incoming *in)
         in->due = true;
     }
     if (!state.ended) {
-        return;
+        return MS_OK;
     }
     snapshot_receiver_destroy(in->receiver);
     in->receiver = NULL;
     if (!in->canceling) {
         finish(in, state.status, &state.err);
-        return;
+        return state.status == MS_EVERSION ? ms_err_set(err, MS_EVERSION, 0, "%s", state.err.text)
+                                           : MS_OK;
     }
     in->canceling = false;
     if (in->active) {
         start(in);
     }
+    return MS_OK;
 }
 
 /* ---- messages from raftd ---- */

@@ -38,9 +38,10 @@ int snapshot_incoming_fd(const struct snapshot_incoming *in);
 
 /*
  * Clears the event on the descriptor returned by snapshot_incoming_fd(), and collects the receiver
- * thread's progress or final status.
+ * thread's progress or final status. Returns MS_EVERSION if the snapshot requires a later cluster
+ * version. Any other failure is only reported to the sender, because a retry may succeed.
  */
-void snapshot_incoming_collect(struct snapshot_incoming *in);
+int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err);
 
 /*
  * Handles SNAP_RECEIVE: starts a transfer, replacing any active one. Errors are reported to raftd

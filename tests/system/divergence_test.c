@@ -19,6 +19,8 @@ CLUSTER_SUITE(divergence);
 #define MARKER       "a value that is about to be corrupted"
 #define LOG_DETECTED "this member's state differs from the majority's"
 #define LOG_REPAIRED "replaced the diverged state"
+#define LOG_CORRUPT  "this member's state is corrupt"
+#define LOG_CLEARED  "the CORRUPT alarms of the state check are cleared"
 #define PASSED       "metastore_state_checks_passed_total"
 #define LIST_ALARMS  "{\"action\":\"GET\"}"
 
@@ -31,6 +33,9 @@ enum {
 static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
 static const char *const on_rocksdb[] = {"--state-check-interval", "100", "--storage", "rocksdb",
                                          NULL};
+static const char *const passive[] = {"--state-check-interval", "0", NULL};
+static const char *const passive_rocksdb[] = {"--state-check-interval", "0", "--storage", "rocksdb",
+                                              NULL};
 static char value[VALUE_BYTES + 1];
 static struct http_response response;
 
@@ -187,7 +192,7 @@ static void assert_repaired(size_t at)
     WAIT_FOR(node_log_has(node_at(at), LOG_REPAIRED));
     WAIT_FOR(has_value(at));
     wait_confirmed();
-    WAIT_FOR(lists_alarm(at, false));
+    WAIT_FOR(lists_alarm(at % NODES, false)); /* A learner does not serve this call. */
     files_path(path, sizeof(path), "%s/diverged-state", node_at(at)->node_dir);
     cr_assert_eq(files_list(path, "", names, 2), 1, "the diverged state is kept");
 }
@@ -203,6 +208,28 @@ static void finish(void)
 {
     http_response_fini(&response);
     cluster_end();
+}
+
+/* Starts three voters without writers, and prepares node_count nodes. */
+static void begin_idle(size_t node_count, const char *const *arguments)
+{
+    cluster_init(&cluster, NODES, node_count, arguments);
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_spawn(&cluster, i);
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        cluster_wait_ready(&cluster, i);
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        WAIT_FOR(admin_status_number(node_at(i), "cluster_version") == 2);
+    }
+    put_value();
+}
+
+static void finish_idle(void)
+{
+    http_response_fini(&response);
+    cluster_fini(&cluster, true);
 }
 
 static void repair_leader_and_follower(const char *const *arguments)
@@ -240,8 +267,6 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
 /* Only the last member begins checks, when it starts, so no check sees half of the corruption. */
 Test(divergence, nothing_is_overwritten_without_a_majority)
 {
-    static const char *const passive[] = {"--state-check-interval", "0", NULL};
-
     (void)cluster_begin(passive);
     put_value();
     flip_in_lmdb(0, 'X');
@@ -313,6 +338,172 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
     cluster_signal_all(&cluster, next_of(at), SIGCONT);
     cluster_signal_all(&cluster, next_of(next_of(at)), SIGCONT);
     assert_repaired(at);
+    finish();
+}
+
+/* The empty file is what a crash leaves before the member's hash has been committed. */
+Test(divergence, member_that_restarts_in_quarantine_raises_its_alarm)
+{
+    char path[FILES_PATH_BYTES];
+    size_t at;
+
+    begin_idle(NODES, passive);
+    at = next_of(cluster_state_wait_leader(&cluster));
+    cluster_kill(&cluster, at, true);
+    files_path(path, sizeof(path), "%s/quarantine", node_at(at)->node_dir);
+    cr_assert_eq(close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)), 0);
+    cluster_spawn(&cluster, at);
+    WAIT_FOR(node_log_has(node_at(next_of(at)), LOG_CLEARED));
+    cr_assert(node_log_has(node_at(at), LOG_REPAIRED));
+    WAIT_FOR(has_value(at));
+    finish_idle();
+}
+
+Test(divergence, learner_is_repaired)
+{
+    char output[1024];
+
+    begin_idle(NODES + 1, on_memory);
+    WAIT_FOR(node_command((const char *const[]){node_ctl(), "-S", node_at(0)->admin_path, "member",
+                                                "add", "4", cluster.nodes[NODES].peer_url,
+                                                "--learner", NULL},
+                          output, sizeof(output)) == 0);
+    cluster_spawn(&cluster, NODES);
+    WAIT_FOR(has_value(NODES));
+    wait_confirmed();
+    flip_in_lmdb(NODES, 'X');
+    assert_repaired(NODES);
+    WAIT_FOR(node_log_has(node_at(NODES), LOG_CLEARED));
+    finish_idle();
+}
+
+/* All three members disagree, and one of them then falls behind the leader's log. */
+Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
+{
+    static const char *const short_log[] = {"--state-check-interval",
+                                            "0",
+                                            "--snapshot-count",
+                                            "1",
+                                            "--snapshot-catch-up-entries",
+                                            "0",
+                                            NULL};
+    static const char *const checking[] = {"--state-check-interval", "100", NULL};
+    char names[2][256];
+    char path[FILES_PATH_BYTES];
+    uint64_t applied;
+
+    begin_idle(NODES, short_log);
+    flip_in_lmdb(0, 'X');
+    flip_in_lmdb(1, 'Y');
+    node_stop(node_at(2));
+    cluster.node_arguments[2] = checking;
+    cluster_spawn(&cluster, 2);
+    WAIT_FOR(node_log_has(node_at(1), "there is no clear majority"));
+    node_stop(node_at(1));
+
+    /* Each request is a log entry, and each snapshot compacts the log. */
+    for (size_t i = 0; i < NODES; i += 2) {
+        WAIT_FOR(lists_alarm(i, true));
+        applied = admin_status_number(node_at(i), "applied");
+        WAIT_FOR(request(i, "PUT", "/other", value) >= 500 &&
+                 admin_status_number(node_at(i), "first_index") > applied + 10);
+    }
+    /* A restarted raftd has none of the compacted entries in its memory. */
+    (void)admin_kill_worker(node_at(0), "raftd", SIGKILL);
+    (void)admin_kill_worker(node_at(2), "raftd", SIGKILL);
+    cluster_spawn(&cluster, 1);
+    WAIT_FOR(node_log_has(node_at(1), "snapshot installed"));
+    files_path(path, sizeof(path), "%s/diverged-state", node_at(1)->node_dir);
+    cr_assert_eq(files_list(path, "", names, 2), 1, "the disputed state is kept");
+    cr_assert(lists_alarm(1, true), "a copy does not decide the dispute");
+    finish_idle();
+}
+
+/* Starts a stopped member with a corrupt first block in each SST file that holds keys. */
+static void start_with_corrupt_sst(size_t at)
+{
+    /* The property "rocksdb.column.family.name", followed by its value. */
+    static const char property[] = "nameversions";
+    static char bytes[1 << 20];
+    char pattern[FILES_PATH_BYTES];
+    size_t count = 0;
+    glob_t found;
+
+    files_path(pattern, sizeof(pattern), "%s/state-rocksdb/*/*.sst", node_at(at)->node_dir);
+    cr_assert_eq(glob(pattern, 0, NULL, &found), 0);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        const int fd = open(found.gl_pathv[i], O_RDWR | O_CLOEXEC);
+        const ssize_t got = read(fd, bytes, sizeof(bytes));
+
+        cr_assert_gt(got, 0);
+        if (memmem(bytes, (size_t)got, property, strlen(property)) != NULL) {
+            bytes[0] ^= 1;
+            cr_assert_eq(pwrite(fd, bytes, 1, 0), 1);
+            count++;
+        }
+        (void)close(fd);
+    }
+    globfree(&found);
+    cr_assert_gt(count, 0);
+    cluster_spawn(&cluster, at);
+}
+
+static void assert_corruption_repaired(size_t at)
+{
+    char path[FILES_PATH_BYTES];
+
+    WAIT_FOR(has_value(at) && node_log_has(node_at(at), LOG_REPAIRED));
+    cr_assert(node_log_has(node_at(at), LOG_CORRUPT));
+    WAIT_FOR(node_log_has(node_at(at), LOG_CLEARED));
+    files_path(path, sizeof(path), "%s/placeholder-state", node_at(at)->node_dir);
+    cr_assert_not(files_exist(path));
+}
+
+/* Returns the number of times that a worker has died according to a member's log. */
+static size_t restarts(size_t at)
+{
+    char *log = node_log(node_at(at));
+    size_t count = 0;
+
+    for (const char *found = log; (found = strstr(found, "worker died")) != NULL; found++) {
+        count++;
+    }
+    free(log);
+    return count;
+}
+
+Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
+{
+    skip_without_rocksdb();
+    begin_idle(NODES, passive_rocksdb);
+    node_stop(node_at(0));
+    start_with_corrupt_sst(0);
+    assert_corruption_repaired(0);
+
+    /* The repair has flushed the value. The startup replays the writes that follow that flush. */
+    put_value();
+    put_value();
+    cluster_kill(&cluster, 0, false);
+    cr_assert_eq(truncate(node_at(0)->log_path, 0), 0);
+    start_with_corrupt_sst(0);
+    assert_corruption_repaired(0);
+    cr_assert_eq(restarts(0), 1, "the startup must find the corruption without a restart");
+    finish_idle();
+}
+
+Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
+{
+    size_t at;
+
+    skip_without_rocksdb();
+    at = next_of(cluster_begin(passive_rocksdb));
+    WAIT_FOR(admin_status_number(node_at(at), "cluster_version") == 2);
+    put_value();
+    node_stop(node_at(at));
+    start_with_corrupt_sst(at);
+    WAIT_FOR(request(next_of(at), "PUT", "/precious", value) / 100 == 2);
+    WAIT_FOR(node_log_has(node_at(at), LOG_CORRUPT));
+    assert_corruption_repaired(at);
     finish();
 }
 

@@ -4,6 +4,8 @@
 #include <fcntl.h>
 
 #include "common/file.h"
+#include "common/kv/state_check.h"
+#include "common/version.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_hash.h"
 #include "storaged/node_private.h"
@@ -111,6 +113,65 @@ static void restart_with(raft_index index, raft_term term)
     fixture_restart(&member, MS_END_KILLED);
 }
 
+/* Appends and applies a command on the member. */
+static void commit(const struct ms_command *command)
+{
+    static uint8_t data[MS_COMMAND_HEADER_BYTES + MS_CHECK_BYTES_MAX];
+    const struct ms_log_append append = {
+        .seq = ++member.seq, .first_index = ++member.index, .count = 1};
+    const struct ms_apply_entries apply = {.first_index = member.index, .count = 1};
+    const struct log_entry entry = {
+        .term = 1, .data = data, .data_bytes = (uint32_t)ms_command_encoded_bytes(command)};
+    struct ms_log_durable durable;
+
+    ms_command_encode(command, data);
+    cr_assert_eq(link_fixture_entries(&member.log, MS_IPC_LOG_APPEND, &append, sizeof(append),
+                                      member.index, 1, &entry),
+                 MS_OK);
+    link_fixture_expect(&member.log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
+    cr_assert_eq(link_fixture_entries(&member.apply, MS_IPC_APPLY_ENTRIES, &apply, sizeof(apply),
+                                      member.index, 1, &entry),
+                 MS_OK);
+    fixture_run_until_idle(&member);
+}
+
+static void commit_check(const struct ms_check *check)
+{
+    uint8_t body[MS_CHECK_BYTES_MAX];
+
+    commit(&(struct ms_command){
+        .kind = MS_COMMAND_STATE_CHECK, .body = body, .body_bytes = ms_check_encode(check, body)});
+}
+
+/* Starts the member, and begins a check of two voters in which the member has the given flags. */
+static void begin_check(uint32_t flags)
+{
+    start(&member);
+    put(&member, 1);
+    commit(&(struct ms_command){.kind = MS_COMMAND_CLUSTER_VERSION,
+                                .cluster_version = MS_CLUSTER_VERSION_2});
+    commit_check(&(struct ms_check){.count = 2,
+                                    .members = {{.id = 1, .flags = MS_CHECK_VOTER | flags},
+                                                {.id = 2, .flags = MS_CHECK_VOTER}}});
+}
+
+/* Asks the member for a snapshot as raftd would, and returns the status of the response. */
+static int open_snapshot(uint64_t session)
+{
+    struct ms_snap_opened opened = {.session = 0};
+    struct ms_ipc_message message;
+
+    fixture_send(&member.apply, MS_IPC_SNAP_OPEN, &(struct ms_snap_open){.session = session});
+    while (opened.session == 0) {
+        fixture_await(&member, &member.apply, &message);
+        if (message.type == MS_IPC_SNAP_OPENED) {
+            memcpy(&opened, message.body, sizeof(opened));
+        }
+        ms_link_release(&member.apply);
+    }
+    return opened.status;
+}
+
 static void finish(void)
 {
     fixture_fini(&leader);
@@ -159,9 +220,6 @@ Test(node_repair, state_is_kept_if_the_snapshot_is_missing_or_does_not_match_the
 
 Test(node_repair, quarantined_member_is_the_source_of_nothing)
 {
-    const struct ms_snap_open open = {.session = 1};
-    struct ms_ipc_message message;
-    struct ms_snap_opened opened = {.session = 0};
     struct ms_store_space space;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -176,14 +234,16 @@ Test(node_repair, quarantined_member_is_the_source_of_nothing)
     cr_assert_eq(space.halt, MS_OUTAGE_CORRUPT);
 
     fixture_connect_raftd(&member, &log, &apply);
-    fixture_send(&member.apply, MS_IPC_SNAP_OPEN, &open);
-    while (opened.session == 0) {
-        fixture_await(&member, &member.apply, &message);
-        if (message.type == MS_IPC_SNAP_OPENED) {
-            memcpy(&opened, message.body, sizeof(opened));
-        }
-        ms_link_release(&member.apply);
-    }
-    cr_assert_eq(opened.status, MS_ENOENT);
+    cr_assert_eq(open_snapshot(1), MS_ENOENT);
     finish();
+}
+
+Test(node_repair, member_with_an_alarm_sends_snapshots_only_once_it_is_repaired)
+{
+    begin_check(MS_CHECK_DIVERGED);
+    cr_assert_eq(open_snapshot(1), MS_ENOENT);
+    node_check_receiving(member.node);
+    fixture_run_until_idle(&member);
+    cr_assert_eq(open_snapshot(2), MS_OK);
+    fixture_fini(&member);
 }

@@ -50,7 +50,7 @@ Test(state_check, minority_has_an_alarm_until_it_agrees)
     report(1, BAD);
     report(2, GOOD);
     cr_assert_not(check.decision.is_conclusive);
-    cr_assert(state_check_is_suspect(&check, 2), "either member may be wrong");
+    cr_assert(check.decision.has_conflict, "either member may be wrong");
     cr_assert_not(check.latest.disputed);
     report(3, GOOD);
     cr_assert(check.decision.is_conclusive);
@@ -137,7 +137,30 @@ Test(state_check, missing_reports_raise_an_alarm_only_after_a_conflict)
     report(1, GOOD);
     report(2, BAD);
     state_check_disarm(&check, 0);
-    cr_assert_not(state_check_is_suspect(&check, 1));
+    cr_assert_not(check.decision.has_conflict);
+    cr_assert_not(check.latest.disputed);
+}
+
+Test(state_check, quarantined_member_raises_its_alarm_without_a_dispute)
+{
+    const struct ms_check command = {
+        .count = 3,
+        .members = {{.id = 1, .flags = MS_CHECK_VOTER | MS_CHECK_DIVERGED},
+                    {.id = 2, .flags = MS_CHECK_VOTER},
+                    {.id = 3, .flags = MS_CHECK_VOTER}}};
+
+    state_check_apply(&check, &command, ++last_index);
+    report(2, GOOD);
+    begin(3, 0);
+    cr_assert_not(check.latest.disputed);
+    cr_assert(state_check_is_suspect(&check, 1));
+
+    report_copy(1, OTHER);
+    cr_assert(state_check_has_alarm(&check, 1));
+    cr_assert_not(state_check_is_suspect(&check, 1), "a repaired member may become the leader");
+    report(2, GOOD);
+    report(3, GOOD);
+    cr_assert(state_check_is_suspect(&check, 1), "the repaired state is wrong again");
 }
 
 Test(state_check, alarm_of_a_removed_member_is_dropped)

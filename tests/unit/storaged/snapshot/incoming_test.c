@@ -127,7 +127,7 @@ static struct ms_snap_progress next_progress(struct world *world)
         struct pollfd wait = {.fd = snapshot_incoming_fd(world->in), .events = POLLIN};
 
         cr_assert(poll(&wait, 1, TEST_TIMEOUT_MS) == 1, "no progress");
-        snapshot_incoming_collect(world->in);
+        cr_assert_eq(snapshot_incoming_collect(world->in, NULL), MS_OK);
     }
     cr_assert_eq(snapshot_incoming_send_progress(world->in, &world->local_end), MS_OK);
     cr_assert_eq(ms_link_receive(&world->remote_end, &message), MS_OK);
