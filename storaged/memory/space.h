@@ -35,6 +35,7 @@ struct memory_space {
     uint64_t map_bytes;         /* Size of the memory map, which is the maximum file size. */
     uint64_t reserved_bytes;    /* Bytes allocated from the start of the file. */
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
+    uint64_t wanted_bytes; /* File size that the last memory_space_ensure() call asked for. */
     /* Number of LMDB commits since the memory usage was last measured. */
     uint32_t unmeasured_commits;
     uint64_t measured_file_bytes; /* File size when the memory usage was last measured. */

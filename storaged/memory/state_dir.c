@@ -56,6 +56,8 @@ struct memory_state_dir {
     const char *invalid_reason;
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
+    char node_dir[STATE_DIR_PATH_BYTES];
+    char fallback_path[STATE_DIR_PATH_BYTES]; /* The state directory in the data directory. */
     /*
      * True if the previous storaged process crashed. The contents of the shutdown checkpoint may
      * have caused that crash.
@@ -315,23 +317,46 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     return MS_OK;
 }
 
-/* Sets the quota, because the cgroup is charged for tmpfs. Fails if the state cannot fit in it. */
-static int set_quota(struct memory_state_dir *dir, const struct memory_state_dir_options *options,
-                     const char **unusable_reason)
+/* Returns the reason why the state must not be kept in the memory directory, or NULL. */
+static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
+                                          const struct memory_state_dir_options *options)
 {
     struct stat checkpoint;
 
-    if (options->files_bytes_max == 0) {
-        return MS_OK;
+    if (options->files_bytes_max != 0 &&
+        (options->limit_bytes > options->files_bytes_max ||
+         (stat(dir->checkpoint_path, &checkpoint) == 0 &&
+          (uint64_t)checkpoint.st_size > options->files_bytes_max))) {
+        return "the memory limit of the cgroup is too low";
     }
-    if (options->exceeds_files_max || options->limit_bytes > options->files_bytes_max ||
-        (stat(dir->checkpoint_path, &checkpoint) == 0 &&
-         (uint64_t)checkpoint.st_size > options->files_bytes_max)) {
-        *unusable_reason = "the memory limit of the cgroup is too low";
+    if (options->exceeds_memory ||
+        (options->previous_end != MS_END_NONE && access(dir->fallback_path, F_OK) == 0)) {
+        return "the state needed more space than the memory directory or the cgroup allows";
+    }
+    return NULL;
+}
+
+/*
+ * Decides whether the state stays in the memory directory, which is already open. If so, sets the
+ * quota, because the cgroup is charged for tmpfs. Otherwise returns MS_ENOSPC.
+ */
+static int settle_in_memory(struct memory_state_dir *dir,
+                            const struct memory_state_dir_options *options,
+                            const char **unusable_reason)
+{
+    int left_fd;
+
+    *unusable_reason = reason_to_leave_memory(dir, options);
+    if (*unusable_reason != NULL) {
         (void)state_files_remove(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
         return MS_ENOSPC;
     }
     dir->quota.max_bytes = options->files_bytes_max;
+    /* A node that was killed may have left a state in the data directory. It only wastes space. */
+    if (state_files_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
+        (void)state_files_remove(AT_FDCWD, left_fd, dir->fallback_path, NULL);
+        (void)close(left_fd);
+    }
     return MS_OK;
 }
 
@@ -375,8 +400,14 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
 {
     const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
     struct shutdown_checkpoint_source source = {.data_id = dir->data_id, .budget_ms = budget_ms};
+    struct engine_stats stats;
 
     memory_engine_file(engine, &source.fd, &source.len_bytes);
+    engine_stats(engine, &stats);
+    /* The file never shrinks, so a copy of it could keep a small state out of memory forever. */
+    if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
+        return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
+    }
     return shutdown_checkpoint_write(dir->checkpoint_path, &source, err);
 }
 
@@ -460,13 +491,16 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
     dir->checkpoint_is_suspect = options->previous_end == MS_END_CRASHED;
     (void)snprintf(dir->checkpoint_path, sizeof(dir->checkpoint_path), "%s/" NODE_FILE_CHECKPOINT,
                    options->node_dir);
+    (void)snprintf(dir->node_dir, sizeof(dir->node_dir), "%s", options->node_dir);
+    (void)snprintf(dir->fallback_path, sizeof(dir->fallback_path), "%s/" NODE_DIR_MEMORY,
+                   options->node_dir);
     dir->base.dir_fd = dir->parent_fd = dir->owner_fd = dir->marker_fd = -1;
     (void)snprintf(dir->name, sizeof(dir->name), "metastore-%u-%016" PRIx64, (unsigned)geteuid(),
                    hash);
     rc = open_in(dir, options, options->memory_dir, &unusable_reason, err);
     if (rc == MS_OK) {
         state_files_remove_leftovers(dir->parent_fd, dir->name);
-        rc = set_quota(dir, options, &unusable_reason);
+        rc = settle_in_memory(dir, options, &unusable_reason);
     }
     if (rc != MS_OK && unusable_reason != NULL) {
         close_all(dir);
@@ -500,6 +534,33 @@ uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir)
 const char *memory_state_dir_fallback_reason(const struct state_dir *dir)
 {
     return ((const struct memory_state_dir *)dir)->fallback_reason;
+}
+
+int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *engine,
+                                  struct ms_err *err)
+{
+    const struct memory_state_dir *dir = (const struct memory_state_dir *)base;
+    const uint64_t wanted = memory_engine_wanted_bytes(engine);
+    uint64_t needed = wanted > dir->limit_bytes ? wanted : dir->limit_bytes;
+    struct engine_stats stats;
+    struct statvfs fs;
+
+    if (dir->fallback_reason != NULL || wanted > memory_space_map_bytes(dir->limit_bytes)) {
+        return ms_err_set(err, MS_ENOSPC, 0, "the file in %s cannot grow to %" PRIu64 " bytes",
+                          base->directory, wanted);
+    }
+    /* The disk must also hold the shutdown checkpoint that carries the state, and the log. */
+    engine_stats(engine, &stats);
+    needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;
+    if (statvfs(dir->node_dir, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize < needed) {
+        return ms_err_set(err, MS_ENOSPC, 0,
+                          "the memory engine's file needs %" PRIu64 " free bytes to move to %s",
+                          needed, dir->fallback_path);
+    }
+    if (mkdir(dir->fallback_path, 0700) != 0 && errno != EEXIST) {
+        return DISK_IO_ERROR(err, "cannot create directory %s", dir->fallback_path);
+    }
+    return MS_OK;
 }
 
 int memory_state_dir_marker_fd(const struct state_dir *dir)

@@ -28,7 +28,7 @@ struct memory_state_dir_options {
     /* The engine's shares of the cgroup's memory limit, or 0; see struct ms_memory_budget. */
     uint64_t files_bytes_max;
     uint64_t data_bytes_max;
-    bool exceeds_files_max; /* An earlier attempt showed that the state does not fit in memory. */
+    bool exceeds_memory; /* An earlier attempt showed that the state does not fit in memory. */
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };
@@ -43,7 +43,7 @@ struct memory_state_dir_options {
  *
  * Falls back to the data directory if memory_dir has too little space, is not writable, or contains
  * a directory of the same name that belongs to another user. Errors then refer to the fallback
- * location.
+ * location. A restarted storaged stays in the data directory if its predecessor was there.
  *
  * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
  * memory_dir is not a directory.
@@ -67,6 +67,14 @@ uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir);
  * used. The caller should log the reason as a warning.
  */
 const char *memory_state_dir_fallback_reason(const struct state_dir *dir);
+
+/*
+ * Makes the next storaged process keep the engine's file in the data directory. Call this function
+ * when `engine` has no space for a batch, and exit if it succeeds. Returns MS_ENOSPC if the file is
+ * already in the data directory or the batch would not fit there either, and MS_EIO on failure.
+ */
+int memory_state_dir_prepare_move(const struct state_dir *dir, struct engine *engine,
+                                  struct ms_err *err);
 
 /*
  * Returns the descriptor of the crash marker file, to be passed to crash_marker_install(). The

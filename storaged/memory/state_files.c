@@ -95,7 +95,8 @@ int state_files_remove(int base_fd, int dir_fd, const char *name, struct ms_err 
         return rc;
     }
     if ((unlinkat(dir_fd, MARKER_FILE, 0) != 0 && errno != ENOENT) ||
-        unlinkat(dir_fd, OWNER_FILE, 0) != 0 || unlinkat(base_fd, name, AT_REMOVEDIR) != 0) {
+        (unlinkat(dir_fd, OWNER_FILE, 0) != 0 && errno != ENOENT) ||
+        unlinkat(base_fd, name, AT_REMOVEDIR) != 0) {
         return ms_err_set(err, MS_EIO, errno, "memory directory: cannot remove %s", name);
     }
     return MS_OK;

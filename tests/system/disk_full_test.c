@@ -579,6 +579,75 @@ Test(disk_full_by_default, a_full_memory_survives_kills, .timeout = 200)
     node_finish(&node);
 }
 
+/* Writes many small keys under /fill/ until the store is full. Returns the number of keys. */
+static int fill_with_small_keys(void)
+{
+    enum {
+        KEYS_PER_REQUEST = 500
+    };
+
+    for (int keys = 0;; keys += KEYS_PER_REQUEST) {
+        size_t used = 0;
+
+        for (int i = 0; i < KEYS_PER_REQUEST; i++) {
+            used += (size_t)snprintf(value + used, sizeof(value) - used, "%c\"%090d\":\"v\"",
+                                     i == 0 ? '{' : ',', keys + i);
+        }
+        (void)snprintf(value + used, sizeof(value) - used, "}");
+        if (http_send(
+                client,
+                &(struct http_request){
+                    .method = "PATCH", .path = "/fill/", .body = value, .body_bytes = used + 1},
+                &response) != 200) {
+            assert_error_body(507);
+            return keys;
+        }
+    }
+}
+
+/*
+ * Deleting many keys at once needs more space than the keys themselves. The delete waits while
+ * neither memory nor the disk has that space, and is applied as soon as the disk has it.
+ */
+Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
+{
+    static const char request[] = "DELETE /fill/?prefix=true HTTP/1.1\r\nHost: node\r\n\r\n";
+    char path[FILES_PATH_BYTES];
+    char options[64];
+    int fd;
+
+    if (!mount_disk(DISK_BYTES)) {
+        cr_skip("needs root and mount namespaces");
+    }
+    cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=26m"), 0);
+    node_start(&node, "--memory-limit", "8M", "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
+    /* storaged pauses after it has visited this many keys, which must not hide the lack of space.
+     */
+    cr_assert_gt(fill_with_small_keys(), 20000);
+    fd = http_raw_connect(node.port);
+    cr_assert(http_raw_send(fd, request, sizeof(request) - 1));
+    while (!node_log_has(&node, "cannot apply the next log entry until space is freed")) {
+        (void)usleep(5000);
+    }
+    assert_no_worker_down();
+
+    (void)snprintf(options, sizeof(options), "size=%d", LARGE_DISK_BYTES);
+    cr_assert_eq(mount("none", node.data_dir, NULL, MS_REMOUNT, options), 0);
+    while (http_put(client, "/again", "yes", &response) != 204) {
+        cr_assert(response.status >= 503, "%d %s", response.status, response.body);
+        (void)usleep(5000);
+    }
+    (void)close(fd);
+    files_path(path, sizeof(path), "/fill/%090d", 0);
+    ASSERT_STATUS(http_get(client, path, &response), 404);
+    files_path(path, sizeof(path), "%s/memory", node.node_dir);
+    cr_assert_eq(access(path, F_OK), 0);
+    node_stop(&node);
+    cr_assert_neq(access(path, F_OK), 0);
+    cr_assert_eq(umount(node.memory_dir), 0);
+    node_finish(&node);
+}
+
 /* After a file system error, ext4 becomes read-only. Asserts that the node still serves reads. */
 static void assert_read_only_disk_serves_reads(bool has_flushed)
 {

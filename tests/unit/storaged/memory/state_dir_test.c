@@ -260,6 +260,37 @@ Test(memory_state_dir, falls_back_to_the_data_directory)
     fixture_fini(&fixture);
 }
 
+/* After a move to the data directory, only a start of the whole node returns to memory. */
+Test(memory_state_dir, a_move_to_the_data_directory_lasts_until_the_node_restarts)
+{
+    struct state_dir *dir;
+    struct engine *engine;
+    struct fixture fixture;
+
+    fixture_init(&fixture);
+    dir = open_fixture(&fixture);
+    MUST(state_dir_reset(dir, &engine, err));
+    MUST(memory_state_dir_prepare_move(dir, engine, err));
+    engine_close(engine);
+    state_dir_close(dir, false);
+
+    fixture.options.previous_end = MS_END_KILLED;
+    dir = open_fixture(&fixture);
+    cr_assert_not_null(memory_state_dir_fallback_reason(dir));
+    cr_assert_eq(entries_of(fixture.memory), 0);
+    MUST(state_dir_reset(dir, &engine, err));
+    cr_assert_eq(memory_state_dir_prepare_move(dir, engine, NULL), MS_ENOSPC);
+    engine_close(engine);
+    state_dir_close(dir, false);
+
+    fixture.options.previous_end = MS_END_NONE;
+    dir = open_fixture(&fixture);
+    cr_assert_null(memory_state_dir_fallback_reason(dir));
+    cr_assert_eq(entries_of(fixture.node), 0);
+    state_dir_close(dir, true);
+    fixture_fini(&fixture);
+}
+
 static void expect_fallback(struct fixture *fixture, const char *expected_text)
 {
     struct state_dir *dir = open_fixture(fixture);
