@@ -59,12 +59,13 @@ static void check_start(struct supervisor *s, struct worker *worker)
 /*
  * Extends the ping deadline while storaged is busy on a CPU. A single command, such as a delete of
  * millions of keys, can take a long time. Restarting storaged would not help, because the new
- * process would have to apply the same command.
+ * process would have to apply the same command. RocksDB can make such a command wait for a flush or
+ * compaction, so these jobs count as well.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {
     if (worker->role->role == MS_ROLE_STORAGED && !liveness_ping_due(&worker->liveness) &&
-        process_is_runnable(worker->pid)) {
+        (process_is_runnable(worker->pid) || process_runs_rocksdb_job(worker->pid))) {
         liveness_extend(&worker->liveness, now);
     }
 }

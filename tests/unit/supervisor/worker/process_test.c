@@ -132,3 +132,10 @@ Test(process, zombie_counts_as_exited)
     cr_assert_eq(waitpid(pid, NULL, 0), pid);
     cr_assert(process_exits_within(pid, 0));
 }
+
+Test(process, only_a_thread_named_by_rocksdb_counts_as_its_job)
+{
+    cr_assert_not(process_runs_rocksdb_job(getpid()));
+    cr_assert_eq(prctl(PR_SET_NAME, "rocksdb:low"), 0);
+    cr_assert(process_runs_rocksdb_job(getpid()));
+}
