@@ -60,6 +60,8 @@ struct key_header {
 struct key_batch {
     struct apply_plan *plan;
     size_t earlier_effects; /* number of the operation's changes that precede this range delete */
+    uint64_t lease;         /* if not 0, only the keys attached to this lease are collected */
+    uint64_t wanted;        /* number of keys that remain to be collected */
     uint8_t *keys;          /* buffer of APPLY_KEYS_BYTES */
     size_t used;
     bool full;
@@ -74,8 +76,9 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
                                           .value_bytes = kv->value_bytes};
     struct key_batch *key_batch = ctx;
 
-    if (apply_plan_changes_key(key_batch->plan, key_batch->earlier_effects, kv->key,
-                               kv->key_bytes)) {
+    if (key_batch->lease != 0 ? kv->lease != key_batch->lease
+                              : apply_plan_changes_key(key_batch->plan, key_batch->earlier_effects,
+                                                       kv->key, kv->key_bytes)) {
         return true;
     }
     if (APPLY_KEYS_BYTES - key_batch->used < sizeof(key_header) + kv->key_bytes) {
@@ -85,12 +88,12 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
     memcpy(key_batch->keys + key_batch->used, &key_header, sizeof(key_header));
     memcpy(key_batch->keys + key_batch->used + sizeof(key_header), kv->key, kv->key_bytes);
     key_batch->used += sizeof(key_header) + kv->key_bytes;
-    return true;
+    return --key_batch->wanted > 0;
 }
 
 /* Deletes the collected keys and sets *last to the last key deleted. */
 static int delete_collected(struct execution *execution, const struct key_batch *key_batch,
-                            struct ms_kv *last, uint64_t *deleted)
+                            struct ms_kv *last)
 {
     int rc = MS_OK;
 
@@ -106,47 +109,72 @@ static int delete_collected(struct execution *execution, const struct key_batch 
                                .sub = key_header.sub};
         at += sizeof(key_header) + key_header.key_bytes;
         rc = delete_key(execution, last);
-        (*deleted)++;
     }
     return rc;
 }
 
 /*
- * Deletes the keys in a range, as of the last engine commit. The keys are collected and deleted one
- * buffer at a time, so that memory use is bounded. A valid operation never puts a key in a range
- * that it deletes.
+ * Deletes the keys within bounds that key_batch selects, as of the last engine commit. The keys are
+ * collected and deleted one buffer at a time, so that memory use is bounded.
  */
-static int delete_range(struct execution *execution, const struct apply_effect *effect,
-                        size_t earlier_effects)
+static int delete_selected(struct execution *execution, struct ms_scan bounds,
+                           struct key_batch *key_batch)
 {
-    struct apply *apply = execution->step->apply;
-    struct key_batch key_batch = {
-        .plan = &apply->plan, .earlier_effects = earlier_effects, .keys = apply->keys};
-    struct ms_scan bounds;
-    uint64_t deleted = 0;
+    struct apply_step *step = execution->step;
     uint8_t from[MS_KEY_BYTES_MAX];
-    int rc = MS_OK;
+    int rc;
 
-    if (!ms_range_bounds(&effect->op->range, &bounds)) {
-        return MS_OK;
-    }
     do {
         struct ms_kv last = {0};
 
-        key_batch.used = 0;
-        key_batch.full = false;
-        rc = engine_range(apply->engine, &bounds, collect_key, &key_batch, execution->step->err);
+        key_batch->used = 0;
+        key_batch->full = false;
+        rc = engine_range(step->apply->engine, &bounds, collect_key, key_batch, step->err);
         if (rc == MS_OK) {
-            rc = delete_collected(execution, &key_batch, &last, &deleted);
+            rc = delete_collected(execution, key_batch, &last);
         }
-        if (key_batch.full) {
+        if (rc == MS_OK && key_batch->full) {
             memcpy(from, last.key, last.key_bytes);
             bounds.from = from;
             bounds.from_bytes = last.key_bytes;
             bounds.after = true;
         }
-    } while (rc == MS_OK && key_batch.full);
-    assert(rc != MS_OK || deleted == effect->deleted);
+    } while (rc == MS_OK && key_batch->full);
+    return rc;
+}
+
+/* Deletes the keys in a range. A valid operation never puts a key in a range that it deletes. */
+static int delete_range(struct execution *execution, const struct apply_effect *effect,
+                        size_t earlier_effects)
+{
+    struct apply *apply = execution->step->apply;
+    struct key_batch key_batch = {.plan = &apply->plan,
+                                  .earlier_effects = earlier_effects,
+                                  .wanted = effect->deleted,
+                                  .keys = apply->keys};
+    struct ms_scan bounds;
+    int rc;
+
+    if (!ms_range_bounds(&effect->op->range, &bounds)) {
+        return MS_OK;
+    }
+    rc = delete_selected(execution, bounds, &key_batch);
+    assert(rc != MS_OK || key_batch.wanted == 0);
+    return rc;
+}
+
+int apply_delete_leased_keys(struct apply_step *step, const struct ms_scan *bounds, uint64_t count)
+{
+    struct execution execution = {.step = step, .revision = step->meta->revision + 1};
+    struct key_batch key_batch = {
+        .lease = step->command->lease.lease, .wanted = count, .keys = step->apply->keys};
+    int rc = delete_selected(&execution, *bounds, &key_batch);
+
+    if (rc == MS_OK && key_batch.wanted > 0) {
+        return ms_err_set(
+            step->err, MS_ECORRUPT, 0, "%llu keys that are attached to lease %llx are missing",
+            (unsigned long long)key_batch.wanted, (unsigned long long)key_batch.lease);
+    }
     return rc;
 }
 

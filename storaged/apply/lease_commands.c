@@ -187,6 +187,12 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
                             add_key_to_estimate, batch_size, step->err);
 }
 
+/*
+ * Memory for sorting the keys of a lease. One more byte is allowed for each key in the store, so
+ * that a large store is scanned only for a lease that is large in proportion.
+ */
+#define SORT_BYTES ((size_t)4 << 20)
+
 /* One key that is attached to the lease being revoked. */
 struct attached {
     uint64_t mod_revision;
@@ -197,8 +203,8 @@ struct attached {
 
 /*
  * All keys of a lease. The engine lists them in attachment order, but they must be deleted in key
- * order, so they are copied and sorted. The copy is smaller than the engine batch that deletes
- * them, which holds a tombstone with each key.
+ * order, so they are copied and sorted. If the copy would exceed bytes_max, the keys are only
+ * counted. A scan of the store that starts at the lowest key then finds them in key order.
  */
 struct attached_keys {
     struct attached *items;
@@ -208,6 +214,11 @@ struct attached_keys {
     size_t used_bytes;
     size_t capacity_bytes;
     bool failed; /* an allocation failed */
+    size_t bytes_max;
+    size_t total_count; /* number of keys, whether or not they were copied */
+    size_t total_bytes; /* memory that a copy of all keys needs */
+    size_t lowest_bytes;
+    uint8_t lowest[MS_KEY_BYTES_MAX];
 };
 
 static int compare_attached(const void *a, const void *b, void *ctx)
@@ -224,6 +235,17 @@ static bool collect_attached(void *ctx, const struct ms_kv *kv)
 {
     struct attached_keys *keys = ctx;
 
+    if (keys->total_count == 0 ||
+        ms_key_compare(kv->key, kv->key_bytes, keys->lowest, keys->lowest_bytes) < 0) {
+        memcpy(keys->lowest, kv->key, kv->key_bytes);
+        keys->lowest_bytes = kv->key_bytes;
+    }
+    keys->total_count++;
+    keys->total_bytes += sizeof(struct attached) + kv->key_bytes;
+    if (keys->total_bytes > keys->bytes_max) {
+        keys->count = 0;
+        return true;
+    }
     if (MS_ARRAY_RESERVE(&keys->items, &keys->capacity, keys->count + 1) != MS_OK ||
         MS_ARRAY_RESERVE(&keys->bytes, &keys->capacity_bytes, keys->used_bytes + kv->key_bytes) !=
             MS_OK) {
@@ -283,7 +305,7 @@ static int detach_all(struct apply_step *step, const struct attached_keys *keys)
 
 static int delete_keys(struct apply_step *step, uint32_t *deleted)
 {
-    struct attached_keys keys = {.count = 0};
+    struct attached_keys keys = {.bytes_max = SORT_BYTES + step->meta->keys};
     int rc = lease_table_keys(step->apply->engine, step->command->lease.lease, &first_position,
                               collect_attached, &keys, step->err);
 
@@ -301,6 +323,12 @@ static int delete_keys(struct apply_step *step, uint32_t *deleted)
     }
     free(keys.items);
     free(keys.bytes);
+    if (rc == MS_OK && keys.count < keys.total_count) {
+        const struct ms_scan bounds = {.from = keys.lowest, .from_bytes = keys.lowest_bytes};
+
+        rc = apply_delete_leased_keys(step, &bounds, keys.total_count);
+        *deleted = (uint32_t)keys.total_count;
+    }
     return rc;
 }
 

@@ -420,6 +420,48 @@ Test(apply_lease, a_large_lease_is_not_scanned_repeatedly)
     for_each_engine(run_many_keys);
 }
 
+/* Puts a key of the maximum length that starts with the given number. */
+static void put_long_key(struct machine *m, size_t number, uint64_t lease)
+{
+    static char key[MS_KEY_BYTES_MAX];
+    struct ms_op op = PUT_WITH("?", "v", 0, lease);
+
+    (void)snprintf(key, sizeof(key), "%04zu", number);
+    op.range.key = (const uint8_t *)key;
+    op.range.key_bytes = sizeof(key);
+    cr_assert_eq(apply_with_seq(m, &op, ++m->seq).code, MS_RESULT_OK);
+}
+
+/* The keys exceed the memory for sorting, and every tenth key belongs to another lease. */
+static void run_too_large_to_sort(struct machine *m)
+{
+    static struct fixture_key last;
+    struct ms_history_pos from = {0};
+    struct ms_store_meta meta;
+    size_t count = 0;
+
+    grant(m, 7, 60);
+    grant(m, 8, 60);
+    for (size_t i = 0; i < 600; i++) {
+        put_long_key(m, (i * 37 + 300) % 600, i % 10 == 5 ? 8 : 7);
+    }
+    expect_code(m, MS_COMMAND_LEASE_REVOKE, (struct ms_lease_command){.lease = 7}, MS_RESULT_OK);
+    engine_meta(m->engine, &meta);
+    cr_assert_eq(meta.keys, 60);
+    cr_assert_eq(meta.revision, 602);
+    expect_keys(m, 7, "");
+    MUST(lease_table_keys(m->engine, 8, &from, on_any_key, &count, err));
+    cr_assert_eq(count, 60);
+    last.bytes = 0;
+    from.revision = meta.revision;
+    MUST(engine_history(m->engine, &from, on_tombstone, &last, err));
+}
+
+Test(apply_lease, a_lease_that_is_too_large_to_sort_is_revoked_in_key_order)
+{
+    for_each_engine(run_too_large_to_sort);
+}
+
 /* ---- hashes and snapshots ------------------------------------------------------------------- */
 
 static void run_hash(struct machine *m)
