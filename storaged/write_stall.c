@@ -6,8 +6,10 @@
  * overwritten, because compaction usually frees space soon. A stall for a full disk lasts at most
  * half the request timeout, so that clients still receive the rejection in time.
  */
+#include "common/config/memory_budget.h"
 #include "common/log.h"
 #include "storaged/apply/history_size.h"
+#include "storaged/apply/lease_table.h"
 #include "storaged/node_private.h"
 
 /*
@@ -45,6 +47,17 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
                                       ? "accepting puts again: disk space is available"
                                       : "accepting puts again: memory is available");
     }
+}
+
+/*
+ * Tells the apid workers to reject new leases while the leases use up their share of the memory.
+ * The limit is local to this node, so it must never affect how an entry is applied.
+ */
+static void update_lease_rejects(struct store_node *node)
+{
+    const uint64_t leases = lease_table_count(apply_leases(node->parts.apply));
+
+    node->api.leases_full = leases >= ms_memory_budget_of(node->options.config).leases;
 }
 
 /*
@@ -109,6 +122,7 @@ void write_stall_update(struct store_node *node, struct ms_instant now)
         log_thread_set_write_stall(node->log, stall);
     }
     set_engine_rejects(node, &stats, state->engine_full && !(on_disk && stall.waits_for_space));
+    update_lease_rejects(node);
     set_log_rejects(node, state->log_full && !stall.waits_for_space);
 }
 

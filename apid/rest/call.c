@@ -79,6 +79,8 @@ static enum api_error error_of(enum store_status status)
         return API_ERROR_LOG_FULL;
     case STORE_MEMORY_FULL:
         return API_ERROR_MEMORY_FULL;
+    case STORE_LEASES_FULL:
+        return API_ERROR_LEASES_FULL;
     case STORE_LAGGING_NO_SPACE:
         return API_ERROR_LAGS_FULL;
     case STORE_HALTED:

@@ -157,6 +157,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return true;
     case MS_IPC_STORE_SPACE:
         store->is_full = body.space.memory_full != 0;
+        store->leases_full = body.space.leases_full != 0;
         store->alarms = body.space.alarms;
         if (body.space.halt >= MS_OUTAGE_COUNT) {
             return false;

@@ -67,6 +67,7 @@ struct store {
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     /* true if storaged has reported that the storage engine is full */
     bool is_full;
+    bool leases_full;
     /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
     uint32_t alarms;
     uint64_t known_revision; /* highest revision seen in any result */

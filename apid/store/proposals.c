@@ -45,22 +45,33 @@ static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TI
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
-static bool list_has_put(const struct ms_op_list *list);
+static bool list_has_put(const struct ms_op_list *list, uint32_t flags);
 
-static bool has_put(const struct ms_op *op)
+/* Returns true if the operation contains a put that has all of the given flags. */
+static bool has_put(const struct ms_op *op, uint32_t flags)
 {
-    return op->kind == MS_OP_PUT || (op->kind == MS_OP_TXN && (list_has_put(&op->txn.success) ||
-                                                               list_has_put(&op->txn.failure)));
+    return (op->kind == MS_OP_PUT && (op->flags & flags) == flags) ||
+           (op->kind == MS_OP_TXN &&
+            (list_has_put(&op->txn.success, flags) || list_has_put(&op->txn.failure, flags)));
 }
 
-static bool list_has_put(const struct ms_op_list *list)
+static bool list_has_put(const struct ms_op_list *list, uint32_t flags)
 {
     for (size_t i = 0; i < list->count; i++) {
-        if (has_put(&list->ops[i])) {
+        if (has_put(&list->ops[i], flags)) {
             return true;
         }
     }
     return false;
+}
+
+/* Returns true if the proposal could create a lease. */
+static bool grants_lease(const struct store_proposal *proposal)
+{
+    enum ms_command_kind kind = proposal->command.kind;
+
+    return kind == MS_COMMAND_LEASE_GRANT ||
+           (kind == MS_COMMAND_OP && has_put(proposal->op, MS_OP_OWN_LEASE));
 }
 
 /*
@@ -72,7 +83,7 @@ static bool grows_store(const struct store_proposal *proposal)
     enum ms_command_kind kind = proposal->command.kind;
 
     return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT ||
-           (kind == MS_COMMAND_OP && has_put(proposal->op));
+           (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 
 void store_propose(struct store *store, struct store_proposal *proposal)
@@ -91,6 +102,10 @@ void store_propose(struct store *store, struct store_proposal *proposal)
                    &(struct store_result){.status = store->options.storage == MS_STORAGE_MEMORY
                                                         ? STORE_MEMORY_FULL
                                                         : STORE_LOG_FULL});
+        return;
+    }
+    if (store->leases_full && grants_lease(proposal)) {
+        call->done(call->ctx, &(struct store_result){.status = STORE_LEASES_FULL});
         return;
     }
     if (command->kind == MS_COMMAND_OP) {

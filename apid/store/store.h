@@ -59,6 +59,7 @@ enum store_status {
     STORE_REMOVED, /* this node has been removed from the cluster */
     STORE_LOG_FULL,
     STORE_MEMORY_FULL,
+    STORE_LEASES_FULL, /* this node has no memory for another lease */
     /* this member lags because it is out of disk space; read from another member */
     STORE_LAGGING_NO_SPACE,
     STORE_HALTED, /* this member has stopped applying; see store_outage() */

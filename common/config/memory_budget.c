@@ -19,6 +19,9 @@
 /* Typical memory of a connection, including its socket buffers in the kernel. */
 #define CONNECTION_BYTES (UINT64_C(64) << 10)
 
+/* Memory that storaged needs for a lease and its timer, including the tables that index them. */
+#define LEASE_BYTES 256
+
 /* Returns the memory that can be divided, or UINT64_MAX if there is no limit. */
 static uint64_t divisible_bytes(const struct ms_config *config)
 {
@@ -40,6 +43,8 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
         .rocks_cache_bytes = config->rocks_cache_bytes,
         .rocks_write_buffer_bytes = config->rocks_write_buffer_bytes,
         .rocks_log_buffer_bytes = MIN(MAX(all / 64, MIB), 32 * MIB),
+        .rocks_batch_bytes = all / 32,
+        .leases = all / 8 / LEASE_BYTES,
         .recent_entries_bytes = MIN(all / 32, 16 * MIB),
         .read_result_bytes = MIN(MAX(per_apid / 8, requests_min), MS_READ_BODY_MAX),
         .requests_bytes = MAX(MIN(per_apid / 16, 256 * MIB), requests_min),

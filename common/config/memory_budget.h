@@ -19,6 +19,8 @@ struct ms_memory_budget {
     uint64_t rocks_cache_bytes;        /* --rocksdb-cache, or its default. */
     uint64_t rocks_write_buffer_bytes; /* --rocksdb-write-buffer, or its default. */
     uint64_t rocks_log_buffer_bytes;   /* Each write buffer of the RocksDB log store. */
+    uint64_t rocks_batch_bytes;        /* A RocksDB batch that is written in one piece. */
+    uint64_t leases;                   /* Number of leases at which new ones are rejected. */
     uint64_t recent_entries_bytes;     /* Applied entries that raftd keeps for followers. */
     uint64_t read_result_bytes;        /* The result of one read. */
     /* The remaining limits apply to each apid. */

@@ -591,7 +591,7 @@ struct ms_store_space {
     uint32_t memory_full;
     uint32_t alarms; /* bit set of the active alarm kinds (MS_ALARM_BIT, common/kv/alarm.h) */
     uint32_t halt;   /* enum ms_outage (common/outage.h): why storaged has stopped applying, or 0 */
-    uint32_t pad;
+    uint32_t leases_full; /* 1 if this node has no memory for more leases */
 };
 
 /*

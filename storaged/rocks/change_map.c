@@ -50,11 +50,16 @@ int rocks_change_map_init(struct rocks_change_map *map)
     return ms_hash_table_reserve(&map->by_key, INITIAL_KEYS);
 }
 
-void rocks_change_map_fini(struct rocks_change_map *map)
+void rocks_change_map_clear(struct rocks_change_map *map)
 {
     while (map->by_key.count > 0) {
         free(rocks_change_map_take_oldest(map));
     }
+}
+
+void rocks_change_map_fini(struct rocks_change_map *map)
+{
+    rocks_change_map_clear(map);
     ms_hash_table_fini(&map->by_key);
 }
 

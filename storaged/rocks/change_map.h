@@ -40,6 +40,9 @@ struct rocks_change_item *rocks_change_item_create(const struct engine_change *c
 /* Initializes an empty map. Returns MS_OK or MS_ENOMEM. */
 int rocks_change_map_init(struct rocks_change_map *map);
 
+/* Removes and frees all items. */
+void rocks_change_map_clear(struct rocks_change_map *map);
+
 /* Frees the map and its items. Safe to call on a zero-initialized struct. */
 void rocks_change_map_fini(struct rocks_change_map *map);
 

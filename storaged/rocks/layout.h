@@ -4,13 +4,15 @@
  * There are four column families. Numbers in keys are big-endian, so that they sort correctly as
  * bytes. Numbers in values are little-endian. "sub" is the sub-revision.
  *
- *   meta       "meta" -> the meta record; "conf" -> the encoded cluster configuration
+ *   meta       "meta" -> the meta record; "conf" -> the encoded cluster configuration;
+ *              "batch", number (8) -> one part of a large batch (see engine_staging.c)
  *   versions   key, revision, sub -> one version of a key (newest version first)
  *   history    revision, sub -> the key that changed
  *   records    name -> metadata record
  *
  *   meta record      0  4  layout version (1)
- *                    4  4  1 if complete; 0 (unusable) while a snapshot is being installed
+ *                    4  4  1 if complete; 0 (unusable) while a snapshot is being installed;
+ *                          2 if complete once the stored parts have been published
  *                    8  8  applied index
  *                   16  8  term of the applied index
  *                   24  8  revision
@@ -59,10 +61,11 @@ enum rocks_layout_cf {
     ROCKS_LAYOUT_CF_COUNT,
 };
 
-#define ROCKS_LAYOUT_VERSION    1
-#define ROCKS_LAYOUT_META_KEY   "meta"
-#define ROCKS_LAYOUT_CONF_KEY   "conf"
-#define ROCKS_LAYOUT_META_BYTES 56
+#define ROCKS_LAYOUT_VERSION     1
+#define ROCKS_LAYOUT_META_KEY    "meta"
+#define ROCKS_LAYOUT_CONF_KEY    "conf"
+#define ROCKS_LAYOUT_PART_PREFIX "batch"
+#define ROCKS_LAYOUT_META_BYTES  56
 
 #define ROCKS_LAYOUT_REV_BYTES    12
 #define ROCKS_LAYOUT_END_BYTES    2
@@ -74,6 +77,7 @@ struct rocks_layout_meta {
     struct ms_store_meta meta;
     uint64_t compacted_to;
     bool complete;
+    bool is_publishing; /* True if some changes of this commit may still be in stored parts. */
 };
 
 /* An encoded key of the versions column family, with or without the revision suffix. */

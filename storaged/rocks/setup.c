@@ -102,6 +102,7 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
 
     rocks_engine_defaults(NULL, &options);
     options.tuning = tuning_of(config);
+    options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
     options.overlay_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;

@@ -77,6 +77,7 @@ enum v3_error v3_error_of_store(enum store_status status)
         return V3_ERROR_NO_LEADER;
     case STORE_LOG_FULL:
     case STORE_MEMORY_FULL:
+    case STORE_LEASES_FULL:
         return V3_ERROR_NO_SPACE;
     case STORE_REMOVED:
     case STORE_REMOVED_IN_FLIGHT:

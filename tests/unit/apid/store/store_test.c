@@ -193,6 +193,35 @@ Test(store, full_engine_rejects_puts_but_accepts_deletes)
     cr_assert_eq(outcome.count, 1);
 }
 
+Test(store, the_lease_limit_rejects_only_new_leases)
+{
+    static struct ms_op_tree tree;
+    const struct ms_store_space space = {.leases_full = 1};
+    struct ms_op put = {
+        .kind = MS_OP_PUT, .flags = MS_OP_OWN_LEASE, .range = key_of("/a"), .put.lease = 60};
+    const struct ms_op txn = {.kind = MS_OP_TXN, .txn.success = {.ops = &put, .count = 1}};
+    struct outcome outcome = {.count = 0};
+    struct store_proposal proposal = {.command.kind = MS_COMMAND_LEASE_GRANT};
+    uint8_t data[512];
+
+    fixture_start(1000);
+    cr_assert_eq(ms_link_send(&fixture.storaged, MS_IPC_STORE_SPACE, &space), MS_OK);
+    ms_link_flush(&fixture.storaged);
+    fixture_run_once();
+    proposal.call = call_for(&outcome, 5000);
+    store_propose(fixture.apid.store, &proposal);
+    proposal.command.kind = MS_COMMAND_OP;
+    proposal.op = &txn;
+    store_propose(fixture.apid.store, &proposal);
+    cr_assert_eq(outcome.count, 2);
+    cr_assert_eq(outcome.status, STORE_LEASES_FULL);
+    put.flags = 0;
+    store_propose(fixture.apid.store, &proposal);
+    (void)expect_op(&tree, data);
+    store_cancel(&proposal.call);
+    cr_assert_eq(outcome.count, 2);
+}
+
 Test(store, every_call_has_its_own_deadline)
 {
     struct store_proposal proposals[3];

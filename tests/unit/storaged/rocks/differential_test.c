@@ -35,6 +35,7 @@ static struct rocks_engine_options large_buffer_options(const char *dir)
     struct rocks_engine_options options = rocks_test_options(dir);
 
     options.tuning.write_buffer_bytes = UINT64_C(4) << 20;
+    options.batch_bytes_max = UINT64_C(640) << 10; /* Staging is slow, so keep it rare. */
     return options;
 }
 
