@@ -21,7 +21,9 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
 {
     struct apid *apid = ctx;
 
-    if (v3_matches_request(input)) {
+    if (http_is_monitoring(exchange)) {
+        rest_on_request(&apid->rest, exchange, input); /* It serves only the status endpoints. */
+    } else if (v3_matches_request(input)) {
         v3_on_request(&apid->v3, exchange, input);
     } else if (console_matches_request(input)) {
         console_on_request(&apid->console, exchange, input);

@@ -54,7 +54,6 @@ static void on_ready(struct supervisor *s, struct worker *worker)
         return;
     }
     worker->state = WORKER_RUNNING;
-    worker->failing = false;
     worker->ready_at = ms_clock_now();
     if (worker->lost_at.ns != 0) {
         ms_metrics_add(s->metrics, worker->role->downtime_metric,
@@ -229,6 +228,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_READ_INDEX:
     case MS_CONTROL_TAKE_SNAPSHOT:
     case MS_CONTROL_STORED_FD:
+    case MS_CONTROL_TLS_BUNDLE:
         /*
          * Only the supervisor sends these message types, so ms_control_receive() has already
          * rejected them.

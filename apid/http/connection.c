@@ -26,6 +26,12 @@ void http_linger_on_close(struct http_connection *connection)
     }
 }
 
+void http_connection_abort(const struct http_connection *connection)
+{
+    /* shutdown() fails only if the client has already disconnected. */
+    (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RDWR);
+}
+
 enum http_phase http_connection_phase(const struct http_connection *connection)
 {
     if (connection->is_negotiating && connection->tls != NULL) {

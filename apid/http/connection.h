@@ -21,6 +21,9 @@ void http_refresh_poll(h2o_socket_t *socket);
  */
 void http_linger_on_close(struct http_connection *connection);
 
+/* Makes the next read or write on the connection fail, so that the event loop closes it. */
+void http_connection_abort(const struct http_connection *connection);
+
 /*
  * Returns whether a connection is idle, receiving a request or responding, based on the state of
  * its socket. This function is not used for HTTP/2 connections.

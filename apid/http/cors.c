@@ -1,14 +1,13 @@
 /*
- * Checks the Origin of requests and adds the CORS headers to responses.
- *
- * Only browsers send an Origin header, so the cost for other clients is a scan of the request
- * headers.
+ * Protects the API from web pages. This file checks the Origin and Host headers of requests, and
+ * adds the CORS headers to responses.
  */
 #include "apid/http/cors.h"
 
 #include <string.h>
 
 #include "apid/http/exchange.h"
+#include "common/config/allowed_hosts.h"
 
 #define PREFLIGHT_MAX_AGE_S "600"
 
@@ -40,6 +39,18 @@ static bool is_same_origin(struct http_exchange *exchange, struct request_text o
 }
 
 /*
+ * Returns true if a page of another origin loads the URL as a script, an image or a style sheet.
+ * Such a request has no Origin header, but could reveal the value of a key (W3C Fetch Metadata).
+ */
+static bool is_embedded_by_other_site(struct http_exchange *exchange)
+{
+    const struct request_text site = http_header(exchange, "sec-fetch-site");
+
+    return (request_text_equals(site, "cross-site") || request_text_equals(site, "same-site")) &&
+           !request_text_equals(http_header(exchange, "sec-fetch-mode"), "navigate");
+}
+
+/*
  * Returns true if the request's Origin is not allowed. Browsers send some writes without a
  * preflight request, so omitting the CORS headers is not enough: the request must be rejected.
  */
@@ -52,12 +63,40 @@ static bool is_disallowed(struct http_exchange *exchange)
         return false;
     }
     origin = http_header(exchange, "origin");
-    return origin.data != NULL && !is_listed(allowed, origin.data, origin.len_bytes) &&
-           !is_same_origin(exchange, origin);
+    if (origin.data == NULL) {
+        return is_embedded_by_other_site(exchange);
+    }
+    return !is_listed(allowed, origin.data, origin.len_bytes) && !is_same_origin(exchange, origin);
+}
+
+/*
+ * Returns true if the request could be a DNS rebinding attack (see common/config/allowed_hosts.h).
+ * With TLS, the browser detects such an attack, because the certificate does not match. gRPC calls
+ * are exempt, because browsers cannot make them and etcd's clients send arbitrary authorities.
+ */
+static bool is_misdirected(const struct http_exchange *exchange, const struct request_input *input)
+{
+    const struct http_connection *connection = exchange->connection;
+    const char *allowed = connection->server->options.allowed_hosts;
+
+    if (allowed == NULL || connection->tls != NULL || connection->is_monitoring ||
+        input->framing != FRAMING_VALID ||
+        (http_is_multiplexed(exchange) &&
+         request_text_starts_with(input->content_type, "application/grpc"))) {
+        return false;
+    }
+    return !ms_allowed_hosts_match(allowed, exchange->authority.data,
+                                   exchange->authority.len_bytes);
 }
 
 bool http_handle_cors(struct http_exchange *exchange, const struct request_input *input)
 {
+    if (is_misdirected(exchange, input)) {
+        const struct response rejection = response_error(API_ERROR_HOST);
+
+        http_respond(exchange, &rejection);
+        return true;
+    }
     if (is_disallowed(exchange)) {
         const struct response rejection = response_error(API_ERROR_ORIGIN);
 

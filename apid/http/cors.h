@@ -9,8 +9,8 @@
 #define HTTP_CORS_HEADERS_MAX 6
 
 /*
- * Responds to a request from a disallowed origin (403) or to a CORS preflight request. Returns true
- * if it sent a response.
+ * Responds to a request from a disallowed origin (403), to a request for a disallowed host name
+ * (421), or to a CORS preflight request. Returns true if it sent a response.
  */
 bool http_handle_cors(struct http_exchange *exchange, const struct request_input *input);
 

@@ -21,6 +21,9 @@ struct http_exchange;
 /* Returns true if the request's connection can carry several requests at once, as in HTTP/2. */
 bool http_is_multiplexed(const struct http_exchange *exchange);
 
+/* Returns true if the request arrived on a socket from http_listen_monitoring(). */
+bool http_is_monitoring(const struct http_exchange *exchange);
+
 /*
  * Returns true for a HEAD request. The response body is then never sent, even for an error (RFC
  * 9110 9.3.2).

@@ -183,6 +183,15 @@ static void on_read_ahead(h2o_socket_t *socket, const char *error)
     h2o_socket_read_stop(socket);
 }
 
+/* Returns the request's Host header, or no text if an HTTP/1.0 client sent none. */
+static struct request_text authority_of(const h2o_req_t *request)
+{
+    const bool is_substitute =
+        request->input.authority.base == request->hostconf->authority.hostport.base;
+
+    return is_substitute ? (struct request_text){0} : http_text_of(request->input.authority);
+}
+
 static int on_request(h2o_handler_t *self, h2o_req_t *request)
 {
     struct http_connection *connection = connection_of(request);
@@ -200,7 +209,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
                  .pool = &request->pool,
                  .headers = &request->headers,
                  .method = input.method,
-                 .authority = http_text_of(request->input.authority),
+                 .authority = authority_of(request),
                  .is_http_1_0 = request->version < 0x101,
                  .send_queue.total_bytes = &connection->server->response_bytes,
                  .send_queue.connection_bytes = &connection->response_bytes},

@@ -14,6 +14,7 @@
 
 #include "apid/http/http1.h"
 #include "apid/http/http2.h"
+#include "apid/http/tls.h"
 
 static const char preface[] = NGHTTP2_CLIENT_MAGIC;
 
@@ -58,7 +59,7 @@ static void on_handshake(h2o_socket_t *socket, const char *error)
     struct http_connection *connection = socket->data;
     h2o_iovec_t protocol;
 
-    if (error != NULL) {
+    if (!http_tls_finish_handshake(connection, error)) {
         h2o_socket_close(socket);
         return;
     }

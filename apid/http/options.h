@@ -9,7 +9,6 @@
 #include <stdint.h>
 
 #include "apid/http/request.h"
-#include "apid/http/tls.h"
 #include "common/config/config.h"
 
 struct http_exchange;
@@ -35,14 +34,14 @@ struct http_options {
     /* on_stalled is called if a client reads nothing from a stream for this long. */
     uint64_t stall_timeout_ms;
     char origins[MS_ORIGINS_BYTES]; /* Allowed CORS origins: "*" or a comma-separated list. */
-    bool use_tls;
-    /* Paths of the TLS files. The strings are borrowed only during http_create(). */
-    struct tls_files tls;
     /*
-     * Borrowed descriptor of a copy of the last usable TLS files, or -1. The copy is used if the
-     * files in `tls` cannot be loaded.
+     * Borrowed list of the host names that requests without TLS may use (see
+     * ms_allowed_hosts_match()), or NULL to allow all. Its content may change between requests.
      */
-    int tls_copy_fd;
+    const char *allowed_hosts;
+    /* If true, connections of that kind use TLS. Call http_use_tls() before listening for them. */
+    bool api_uses_tls;
+    bool monitoring_uses_tls;
     /*
      * Called for each request. `input` is valid until the response ends or the client disconnects.
      */

@@ -70,6 +70,7 @@
     X(PATCH_LENGTH, 413, "the JSON object has more than 1000 names")                          \
     X(KEY_TOO_LONG, 414, "the key is longer than 8192 bytes")                                 \
     X(EXPECTATION, 417, "the Expect header is not supported with this value")                 \
+    X(HOST, 421, "the host name in the request is not allowed; see --allowed-hosts")          \
     X(HEADERS_TOO_LARGE, 431, "the request headers are too large")                            \
     X(INTERNAL, 500, "internal error")                                                        \
     X(ALARM_CORRUPT, 500, "the CORRUPT alarm is active; the request was not applied")         \

@@ -6,6 +6,15 @@
 #include "apid/rest/private.h"
 #include "common/clock.h"
 
+/* Returns true if the target is one of the endpoints that --listen-metrics serves. */
+static bool is_monitoring_target(struct request_text target)
+{
+    const struct request_text path = request_text_split(&target, '?');
+
+    return request_text_equals(path, "/metrics") || request_text_equals(path, "/health") ||
+           request_text_equals(path, "/livez") || request_text_equals(path, "/readyz");
+}
+
 void rest_on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     struct rest *rest = ctx;
@@ -16,6 +25,11 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
     struct response response;
     enum api_error error;
 
+    if (http_is_monitoring(exchange) &&
+        (input->target.data == NULL || !is_monitoring_target(input->target))) {
+        call_reject(&call, API_ERROR_NOT_FOUND);
+        return;
+    }
     if (request_translate(input, rest->body_max, scratch, &call.request, &error) != MS_OK) {
         call_reject(&call, error);
         return;

@@ -61,10 +61,10 @@ static int send_next(struct connection *connection, uint64_t number, uint64_t co
 
     make_value(number);
 
-    len_bytes =
-        snprintf(request, sizeof(request),
-                 "PUT /load/%010" PRIu64 " HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s",
-                 number * SCATTER % count, VALUE_BYTES, value);
+    len_bytes = snprintf(request, sizeof(request),
+                         "PUT /load/%010" PRIu64
+                         " HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %d\r\n\r\n%s",
+                         number * SCATTER % count, VALUE_BYTES, value);
     connection->have = 0;
     return send(connection->fd, request, (size_t)len_bytes, MSG_NOSIGNAL) == len_bytes ? 0 : -1;
 }

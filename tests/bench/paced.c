@@ -66,9 +66,9 @@ static uint64_t due_of(const struct run *run, uint64_t number)
 static int send_request(struct run *run, struct connection *connection)
 {
     char request[128];
-    int len_bytes =
-        snprintf(request, sizeof(request), "GET /load/%010" PRIu64 " HTTP/1.1\r\nHost: h\r\n\r\n",
-                 next_random(run) % run->keys);
+    int len_bytes = snprintf(request, sizeof(request),
+                             "GET /load/%010" PRIu64 " HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
+                             next_random(run) % run->keys);
 
     connection->due_ns = due_of(run, run->sent++);
     connection->have = 0;

@@ -73,7 +73,7 @@ def put_until_acknowledged(server):
     """Sends one PUT on a new connection, and returns the time until the response in ms."""
     started = time.monotonic()
     with socket.create_connection(("127.0.0.1", server.port), timeout=30) as s:
-        s.sendall(b"PUT /bench/again HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx")
+        s.sendall(b"PUT /bench/again HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\nx")
         response = s.recv(4096)
     if not response.startswith(b"HTTP/1.1 204"):
         sys.exit(f"bench: unexpected response to PUT: {response[:60]!r}")

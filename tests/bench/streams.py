@@ -44,7 +44,7 @@ def event_streams(results, server):
     with contextlib.ExitStack() as sockets:
         for i in range(EVENT_STREAMS):
             s = sockets.enter_context(socket.create_connection(("127.0.0.1", server.port), timeout=30))
-            s.sendall(b"GET /watch/%d?watch=true HTTP/1.1\r\nHost: h\r\n\r\n" % i)
+            s.sendall(b"GET /watch/%d?watch=true HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % i)
             if not s.recv(4096).startswith(b"HTTP/1.1 200"):
                 server.fail("rejected a server-sent event stream")
         results.add("memory per idle SSE stream", server.name,

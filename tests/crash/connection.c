@@ -155,8 +155,8 @@ void connection_send(struct connection *connection, const char *method, const ch
 
     memset(reply, 0, sizeof(*reply));
     len_bytes = snprintf(request, sizeof(request),
-                         "%s %s HTTP/1.1\r\nHost: h\r\nContent-Length: %zu\r\n%s\r\n%s", method,
-                         path, strlen(body), headers, body);
+                         "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %zu\r\n%s\r\n%s",
+                         method, path, strlen(body), headers, body);
     check_that(len_bytes > 0 && (size_t)len_bytes < sizeof(request), "request too long");
     failure = ensure_connected(connection);
     if (failure == 0) {

@@ -221,7 +221,9 @@ static int start_lock_test(void)
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":3}"), 200);
     events = http_raw_connect(node.port);
     cr_assert_gt(
-        dprintf(events, "GET /l/?watch=true&prefix=true&from=1 HTTP/1.1\r\nHost: x\r\n\r\n"), 0);
+        dprintf(events,
+                "GET /l/?watch=true&prefix=true&from=1 HTTP/1.1\r\nHost: localhost\r\n\r\n"),
+        0);
     return events;
 }
 
@@ -317,11 +319,12 @@ static bool may_be_read_by(const char *origin)
     char reply[2048] = "";
     bool closed;
 
-    cr_assert_gt(dprintf(fd,
-                         "OPTIONS /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: %s\r\n"
-                         "Access-Control-Request-Method: PUT\r\n\r\n",
-                         origin),
-                 0);
+    cr_assert_gt(
+        dprintf(fd,
+                "OPTIONS /a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nOrigin: %s\r\n"
+                "Access-Control-Request-Method: PUT\r\n\r\n",
+                origin),
+        0);
     (void)http_raw_read(fd, reply, sizeof(reply) - 1, NODE_DEADLINE_MS, &closed);
     (void)close(fd);
     return strstr(reply, " 200 ") != NULL && strstr(reply, "access-control-allow-origin: ") != NULL;

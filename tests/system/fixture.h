@@ -94,9 +94,10 @@ static inline int begin_call(const char *path, const char *body)
     const int fd = http_raw_connect(node.port);
 
     cr_assert_gt(
-        dprintf(fd,
-                "POST %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
-                path, strlen(body)),
+        dprintf(
+            fd,
+            "POST %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
+            path, strlen(body)),
         0);
     cr_assert(http_raw_send(fd, body, strlen(body)));
     return fd;

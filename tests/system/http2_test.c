@@ -41,11 +41,11 @@ enum {
 
 /*
  * HPACK-encoded request headers (RFC 7541, section 6): the method, the scheme "http" and the
- * authority "x". The caller must append the path.
+ * authority "localhost". The caller must append the path.
  */
-static const char get[] = "\x82\x86\x01\x01x\x04";
-static const char put[] = "\x02\x03PUT\x86\x01\x01x\x04";
-static const char post[] = "\x83\x86\x01\x01x\x04";
+static const char get[] = "\x82\x86\x01\x09localhost\x04";
+static const char put[] = "\x02\x03PUT\x86\x01\x09localhost\x04";
+static const char post[] = "\x83\x86\x01\x09localhost\x04";
 static const char window_closed[] = "\0\x04\0\0\0";
 
 /* Encodes a frame into buf and returns its length. */
@@ -174,10 +174,10 @@ Test(http2, header_expansion_is_bounded)
         fd = connect_h2("", 0);
         memset(references, 0xbe, sizeof(references));
         memcpy(references,
-               "\x83\x86\x01\x01x\x04\x02/k\x40\x01"
+               "\x83\x86\x01\x09localhost\x04\x02/k\x40\x01"
                "a",
-               12);
-        references[12] = 0;
+               20);
+        references[20] = 0;
         (void)send_frame(fd, HEADERS, 0, 1, references, sizeof(references));
         memset(references, 0xbe, sizeof(references));
         while (send_frame(fd, CONTINUATION, 0, 1, references, sizeof(references))) {
@@ -327,7 +327,7 @@ static void put_megabyte(void)
 /* Each stream's headers are within the per-request limit, and each stream waits for its body. */
 Test(http2, header_expansion_on_all_streams_is_bounded)
 {
-    static const char start[] = "\x83\x86\x01\x01x\x04\x02/k\x40\x01z";
+    static const char start[] = "\x83\x86\x01\x09localhost\x04\x02/k\x40\x01z";
     char header[1800];
     int fds[4];
 

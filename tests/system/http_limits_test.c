@@ -65,18 +65,18 @@ Test(http_limits, malformed_requests_get_an_error_or_are_closed)
         "GET /k HTTP/9.9\r\n\r\n",
         "GET /k HTTP/1.1\r\nno colon\r\n\r\n",
         "GET /k HTTP/1.1\r\n: empty\r\n\r\n",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: abc\r\n\r\nx",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: -1\r\n\r\nx",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 18446744073709551616\r\n\r\nx",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\nx\r\n0\r\n\r\n",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffffff\r\n",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0x1\r\nx\r\n0\r\n\r\n",
-        "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: gzip\r\n\r\nx",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: abc\r\n\r\nx",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\nx",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 18446744073709551616\r\n\r\nx",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\nx\r\n0\r\n\r\n",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffffff\r\n",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0x1\r\nx\r\n0\r\n\r\n",
+        "PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip\r\n\r\nx",
         "PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n",
         "GET http://[ HTTP/1.1\r\n\r\n",
-        "GET * HTTP/1.1\r\nHost: h\r\n\r\n",
-        "CONNECT a:1 HTTP/1.1\r\nHost: h\r\n\r\n",
-        "GET k HTTP/1.1\r\nHost: h\r\n\r\n",
+        "GET * HTTP/1.1\r\nHost: localhost\r\n\r\n",
+        "CONNECT a:1 HTTP/1.1\r\nHost: localhost\r\n\r\n",
+        "GET k HTTP/1.1\r\nHost: localhost\r\n\r\n",
     };
 
     node_start(&node, NULL);
@@ -118,7 +118,7 @@ Test(http_limits, random_bytes_do_no_harm)
 Test(http_limits, truncated_request_has_no_effect)
 {
     static const char request[] =
-        "PUT /cut HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\n0123456789";
+        "PUT /cut HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n0123456789";
 
     node_start(&node, NULL);
     for (size_t cut = 1; cut < sizeof(request) - 1; cut++) {
@@ -147,14 +147,14 @@ Test(http_limits, header_bombs_are_rejected)
     node_start(&node, NULL);
 
     /* One huge header. */
-    at = (size_t)sprintf(bomb, "GET /k HTTP/1.1\r\nHost: h\r\nX-Bomb: ");
+    at = (size_t)sprintf(bomb, "GET /k HTTP/1.1\r\nHost: localhost\r\nX-Bomb: ");
     memset(bomb + at, 'b', BOMB - at);
     (void)strcpy(bomb + BOMB, "\r\n\r\n");
     status = http_raw_exchange(node.port, bomb, BOMB + 4, reply, sizeof(reply));
     cr_assert(status == 0 || status == 400 || status == 413 || status == 431, "%d", status);
 
     /* Many small headers. */
-    at = (size_t)sprintf(bomb, "GET /k HTTP/1.1\r\nHost: h\r\n");
+    at = (size_t)sprintf(bomb, "GET /k HTTP/1.1\r\nHost: localhost\r\n");
     while (at < BOMB - 16) {
         at += (size_t)sprintf(bomb + at, "a: b\r\n");
     }
@@ -165,7 +165,7 @@ Test(http_limits, header_bombs_are_rejected)
     /* A huge path. */
     at = (size_t)sprintf(bomb, "GET /");
     memset(bomb + at, 'p', BOMB - at);
-    (void)strcpy(bomb + BOMB, " HTTP/1.1\r\nHost: h\r\n\r\n");
+    (void)strcpy(bomb + BOMB, " HTTP/1.1\r\nHost: localhost\r\n\r\n");
     status = http_raw_exchange(node.port, bomb, strlen(bomb), reply, sizeof(reply));
     cr_assert(status == 0 || status == 400 || status == 413 || status == 414 || status == 431, "%d",
               status);
@@ -177,7 +177,8 @@ Test(http_limits, oversized_content_length_is_rejected_immediately)
 {
     node_start(&node, "--max-request-bytes", "1000", NULL);
     cr_assert_eq(
-        exchange_open("PUT /k HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\nx"), 413);
+        exchange_open("PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999\r\n\r\nx"),
+        413);
     assert_unharmed();
     node_finish(&node);
 }
@@ -188,15 +189,15 @@ Test(http_limits, a_chunked_body_that_grows_too_large_is_rejected)
     size_t at;
 
     node_start(&node, "--max-request-bytes", "1000", NULL);
-    at = (size_t)sprintf(request,
-                         "PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n");
+    at = (size_t)sprintf(
+        request, "PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (int i = 0; i < 20; i++) {
         at += (size_t)sprintf(request + at, "64\r\n%0100d\r\n", i);
     }
     (void)sprintf(request + at, "0\r\n\r\n");
     cr_assert_eq(exchange(request), 413);
     ASSERT_STATUS(http_get(client, "/k", &response), 404);
-    cr_assert_eq(exchange("PUT /k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
+    cr_assert_eq(exchange("PUT /k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
                           "3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n"),
                  204);
     ASSERT_STATUS(http_get(client, "/k", &response), 200);
@@ -215,10 +216,11 @@ Test(http_limits, pipelined_responses_are_in_order)
 
     node_start(&node, NULL);
     for (int i = 0; i < 100; i++) {
-        at += (size_t)sprintf(requests + at,
-                              "PUT /pipe HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n%03d"
-                              "GET /pipe HTTP/1.1\r\nHost: h\r\n%s\r\n",
-                              i, i == 99 ? "Connection: close\r\n" : "");
+        at +=
+            (size_t)sprintf(requests + at,
+                            "PUT /pipe HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\n%03d"
+                            "GET /pipe HTTP/1.1\r\nHost: localhost\r\n%s\r\n",
+                            i, i == 99 ? "Connection: close\r\n" : "");
     }
     fd = http_raw_connect(node.port);
     cr_assert(http_raw_send(fd, requests, at));
@@ -323,7 +325,7 @@ Test(http_limits, many_connections_at_once_are_served)
     enum {
         MANY = 800
     };
-    static const char request[] = "GET /k HTTP/1.1\r\nHost: h\r\n\r\n";
+    static const char request[] = "GET /k HTTP/1.1\r\nHost: localhost\r\n\r\n";
     int fds[MANY];
 
     node_start(&node, NULL);

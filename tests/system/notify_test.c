@@ -198,7 +198,8 @@ Test(notify, a_client_that_came_before_the_start_is_served)
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof(address);
     struct node_launch launch = {.socket_activation = true};
-    static const char request[] = "GET /early HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n";
+    static const char request[] =
+        "GET /early HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     char reply[1024];
     bool closed;
     int early;

@@ -267,7 +267,7 @@ Test(supervise, the_processes_have_their_names)
  */
 static bool stop_among_busy_clients(void)
 {
-    static const char request[] = "GET /livez HTTP/1.1\r\nHost: h\r\n\r\n";
+    static const char request[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
     struct pollfd polls[8];
     const size_t count = sizeof(polls) / sizeof(polls[0]);
     struct ms_instant began;

@@ -148,7 +148,7 @@ Test(tls, a_reload_with_a_bad_certificate_keeps_the_old_one)
     cr_assert(node_wait_notify(&node, "RELOADING=1", NODE_DEADLINE_MS, NULL, 0));
     node_wait_ready(&node);
     cr_assert_eq(node_command(reload, out, sizeof(out)), 1, "%s", out);
-    cr_assert_not_null(strstr(out, "error: apid keeps its previous configuration: TLS certificate"),
+    cr_assert_not_null(strstr(out, "error: the previous TLS files stay in service: cannot load"),
                        "%s", out);
     cr_assert_not_null(strstr(out, cert), "%s", out);
     tls = tls_client(copy);
@@ -214,12 +214,8 @@ Test(tls, the_last_good_pair_outlives_apid)
     cr_assert_eq(rename(cert, first), 0);
     cr_assert_eq(link(second, cert), 0);
     cr_assert_eq(node_command(reload, out, sizeof(out)), 1, "%s", out);
-    cr_assert_not_null(strstr(out, "key.pem: key values mismatch"), "%s", out);
+    cr_assert_not_null(strstr(out, "key.pem does not match certificate"), "%s", out);
     for (int i = 0; i < 2; i++) {
-        /*
-         * After this second restart, apid inherits the certificate and key from the previous apid
-         * process, which never read the files itself.
-         */
         (void)admin_kill_worker(&node, "apid", SIGKILL);
         assert_served(first);
     }

@@ -51,6 +51,12 @@ function statusBadge({node, downSinceMs}) {
     return badge(`node ${node.self} · ${role}`, 'good');
 }
 
+function securityWarning({node}) {
+    return node?.metrics.sum('api_unprotected') > 0 &&
+        notice('warn', 'This node is not protected.', 'It listens beyond loopback without ',
+            'authentication, so anyone who can reach it can read and change all data.');
+}
+
 function banner({node, downSinceMs}) {
     const others = node?.members.filter(({id, clientUrl}) => id !== node.self && clientUrl) ?? [];
     const links = others.length > 0 && h('div.bar', others.map((member) =>
@@ -92,7 +98,7 @@ addEventListener('unhandledrejection', (event) => {
 addEventListener('hashchange', route);
 monitor.addEventListener('poll', () => {
     render(byId('node'), statusBadge(monitor));
-    render(byId('banner'), banner(monitor));
+    render(byId('banner'), banner(monitor), securityWarning(monitor));
 });
 byId('theme').append(icon('theme'));
 byId('theme').onclick = switchTheme;

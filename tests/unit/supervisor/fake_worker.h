@@ -6,7 +6,6 @@
  * The environment variables FAKE_RAFTD, FAKE_STORAGED and FAKE_APID select a failure mode:
  *
  *   exit:N             Exits with status N before READY.
- *   needs:F            Exits with "cannot run" before READY, unless file F exists.
  *   busy:F             Uses CPU and delays READY until file F exists.
  *   picky              Rejects every reload.
  *   dies-of-reload     Dies when it receives RELOAD.

@@ -231,3 +231,21 @@ Test(request_limits, stalled_streams_get_503)
                          "HTTP/1.1 200");
     (void)close(fd);
 }
+
+Test(request_limits, monitoring_clients_cannot_use_up_the_connections)
+{
+    uint16_t port;
+    int fds[80]; /* More than the fixture's connection limit. */
+
+    fixture_start(FIXTURE_TIMEOUT_MS);
+    cr_assert_eq(http_listen_monitoring(fixture.apid.http, fixture_listener(&port)), MS_OK);
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        fds[i] = fixture_connect(port);
+        fixture_send(fds[i], "GET /metr");
+        fixture_run_once();
+        cr_assert_lt(http_connections(fixture.apid.http), 16);
+    }
+    for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++) {
+        (void)close(fds[i]);
+    }
+}

@@ -1,14 +1,13 @@
 /*
  * Tests the loading of TLS files, protocol negotiation and certificate reloads.
  */
-#include "apid/http/tls.h"
-
 #include <ftw.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 #include <sys/stat.h>
 
+#include "common/tls/context.h"
 #include "tests/unit/apid/api_fixture.h"
 
 static char directory[256];
@@ -45,9 +44,27 @@ static const char *path_of(const char *name, const char *suffix)
     return path;
 }
 
-static struct tls_files files_of(const char *name)
+static void set_path(struct ms_tls_settings *files, enum ms_tls_file file, const char *path)
 {
-    return (struct tls_files){.cert = path_of(name, ".crt"), .key = path_of(name, ".key")};
+    (void)snprintf(files->paths[file], sizeof(files->paths[file]), "%s", path);
+}
+
+static struct ms_tls_settings files_of(const char *name)
+{
+    struct ms_tls_settings files = {0};
+
+    set_path(&files, MS_TLS_CERT, path_of(name, ".crt"));
+    set_path(&files, MS_TLS_KEY, path_of(name, ".key"));
+    return files;
+}
+
+static int bundle_of(const struct ms_tls_settings *files)
+{
+    struct ms_err err;
+    int fd;
+
+    cr_assert_eq(ms_tls_bundle_create(files, &fd, &err), MS_OK, "%s", err.text);
+    return fd;
 }
 
 /* Writes a self-signed certificate for `name` to NAME.crt and its key to NAME.key. */
@@ -157,16 +174,16 @@ static const char *server_name(struct client *client)
     return name;
 }
 
-static void expect_unusable(const struct tls_files *files, const char *part)
+static void expect_unusable(const struct ms_tls_settings *files, const char *part)
 {
     SSL_CTX *context = NULL;
     struct ms_err err;
-    int copy_fd = -1;
-    int rc = tls_files_copy(files, &copy_fd, &err);
+    int bundle_fd = -1;
+    int rc = ms_tls_bundle_create(files, &bundle_fd, &err);
 
     if (rc == MS_OK) {
-        rc = tls_context_create(files, copy_fd, &context, &err);
-        (void)close(copy_fd);
+        rc = ms_tls_context_create(bundle_fd, MS_TLS_VERIFY_PEER, &context, &err);
+        (void)close(bundle_fd);
     }
     cr_assert_eq(rc, MS_EINVAL);
     cr_assert_null(context);
@@ -175,48 +192,81 @@ static void expect_unusable(const struct tls_files *files, const char *part)
 
 Test(tls, errors_name_the_unusable_file)
 {
-    struct tls_files files;
+    struct ms_tls_settings files;
 
     directory_create();
     make_certificate("a");
     make_certificate("b");
     files = files_of("a");
-    files.cert = path_of("none", ".crt");
+    set_path(&files, MS_TLS_CERT, path_of("none", ".crt"));
     expect_unusable(&files, "none.crt: No such file or directory");
-    files.cert = path_of("a", ".key"); /* A PEM file that holds no certificate. */
+    set_path(&files, MS_TLS_CERT, path_of("a", ".key")); /* A PEM file that holds no certificate. */
     expect_unusable(&files, "a.key: no start line");
     files = files_of("a");
-    files.key = path_of("none", ".key");
+    set_path(&files, MS_TLS_KEY, path_of("none", ".key"));
     expect_unusable(&files, "none.key: No such file or directory");
     files = files_of("a");
-    files.key = path_of("b", ".key");
-    expect_unusable(&files, "b.key: key values mismatch");
+    set_path(&files, MS_TLS_KEY, path_of("b", ".key"));
+    expect_unusable(&files, "b.key does not match certificate");
     files = files_of("a");
-    files.client_ca = path_of("none", ".ca");
+    set_path(&files, MS_TLS_CA, path_of("none", ".ca"));
     expect_unusable(&files, "none.ca: No such file or directory");
     (void)fclose(fopen(path_of("empty", ".ca"), "w"));
     /* An empty CA file must not disable client authentication. */
-    files.client_ca = path_of("empty", ".ca");
-    expect_unusable(&files, "empty.ca is not a PEM file");
+    set_path(&files, MS_TLS_CA, path_of("empty", ".ca"));
+    expect_unusable(&files, "empty.ca is empty");
+    directory_remove();
+}
+
+Test(tls, invalid_revocation_lists_and_cipher_suites_are_rejected)
+{
+    struct ms_tls_settings files;
+
+    directory_create();
+    make_certificate("a");
+    files = files_of("a");
+    set_path(&files, MS_TLS_CA, path_of("a", ".crt"));
+    set_path(&files, MS_TLS_CRL, path_of("a", ".crt"));
+    expect_unusable(&files, "cannot load TLS revocation list");
+    files = files_of("a");
+    (void)strcpy(files.cipher_suites, "TLS_AES_128_GCM_SHA256,NULL-SHA");
+    expect_unusable(&files, "unknown or insecure TLS cipher suite \"NULL-SHA\"");
+    (void)strcpy(files.cipher_suites, "ECDHE-ECDSA-AES128-GCM-SHA256");
+    files.min_version = MS_TLS_1_3;
+    expect_unusable(&files, "the minimum version is TLS 1.3");
+    directory_remove();
+}
+
+Test(tls, a_bundle_cannot_be_modified)
+{
+    struct ms_tls_settings files;
+    int fd;
+
+    directory_create();
+    make_certificate("a");
+    files = files_of("a");
+    fd = bundle_of(&files);
+    cr_assert_eq(pwrite(fd, "x", 1, 0), -1);
+    cr_assert_eq(ftruncate(fd, 0), -1);
     directory_remove();
 }
 
 /* Reading a FIFO could block forever. */
 Test(tls, non_regular_files_are_rejected, .timeout = 30)
 {
-    struct tls_files files;
+    struct ms_tls_settings files;
 
     directory_create();
     make_certificate("a");
     cr_assert_eq(mkfifo(path_of("fifo", ".pem"), 0600), 0);
     files = files_of("a");
-    files.cert = path_of("fifo", ".pem");
+    set_path(&files, MS_TLS_CERT, path_of("fifo", ".pem"));
     expect_unusable(&files, "fifo.pem is not a regular file");
     files = files_of("a");
-    files.key = path_of("fifo", ".pem");
+    set_path(&files, MS_TLS_KEY, path_of("fifo", ".pem"));
     expect_unusable(&files, "fifo.pem is not a regular file");
     files = files_of("a");
-    files.client_ca = path_of("fifo", ".pem");
+    set_path(&files, MS_TLS_CA, path_of("fifo", ".pem"));
     expect_unusable(&files, "fifo.pem is not a regular file");
     directory_remove();
 }
@@ -225,14 +275,14 @@ Test(tls, non_regular_files_are_rejected, .timeout = 30)
 Test(tls, an_encrypted_key_is_rejected)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    struct tls_files files;
+    struct ms_tls_settings files;
     FILE *file;
 
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    files.key = path_of("locked", ".key");
-    file = fopen(files.key, "w");
+    set_path(&files, MS_TLS_KEY, path_of("locked", ".key"));
+    file = fopen(files.paths[MS_TLS_KEY], "w");
     cr_assert_eq(PEM_write_PKCS8PrivateKey(file, key, EVP_aes_128_cbc(), "phrase", 6, NULL, NULL),
                  1);
     (void)fclose(file);
@@ -246,13 +296,13 @@ Test(tls, http_over_tls_with_alpn)
     static const unsigned char protocols[] = "\x02h2\x08http/1.1";
     const unsigned char *selected;
     unsigned selected_bytes;
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client client;
 
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    fixture_start_tls(1000, &files);
+    fixture_start_tls(1000, bundle_of(&files));
     client_create(&client);
     cr_assert(handshake(&client));
     cr_assert_eq(strncmp(get_livez(&client), "HTTP/1.1 200", 12), 0);
@@ -270,13 +320,13 @@ Test(tls, http_over_tls_with_alpn)
 
 Test(tls, old_versions_are_rejected)
 {
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client client;
 
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    fixture_start_tls(1000, &files);
+    fixture_start_tls(1000, bundle_of(&files));
     client_create(&client);
     SSL_set_security_level(client.ssl, 0);
     SSL_set_min_proto_version(client.ssl, TLS1_VERSION);
@@ -293,7 +343,7 @@ Test(tls, old_versions_are_rejected)
 
 Test(tls, certificate_changes_for_new_connections_only)
 {
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client early;
     struct client old;
     struct client new;
@@ -303,14 +353,14 @@ Test(tls, certificate_changes_for_new_connections_only)
     make_certificate("a");
     make_certificate("b");
     files = files_of("a");
-    fixture_start_tls(1000, &files);
+    fixture_start_tls(1000, bundle_of(&files));
     /* This connection is accepted before the reload, but starts its handshake afterwards. */
     client_create(&early);
     fixture_run_once();
     client_create(&old);
     cr_assert(handshake(&old));
     files = files_of("b");
-    cr_assert_eq(http_reload_tls(fixture.apid.http, &files, &err), MS_OK);
+    cr_assert_eq(http_use_tls(fixture.apid.http, bundle_of(&files), &err), MS_OK);
     client_create(&new);
     cr_assert(handshake(&new));
     cr_assert_str_eq(server_name(&new), "b");
@@ -320,8 +370,8 @@ Test(tls, certificate_changes_for_new_connections_only)
     cr_assert_str_eq(server_name(&early), "a");
     client_destroy(&new);
 
-    files.key = path_of("none", ".key");
-    cr_assert_eq(http_reload_tls(fixture.apid.http, &files, &err), MS_EINVAL);
+    set_path(&files, MS_TLS_KEY, path_of("a", ".key"));
+    cr_assert_eq(http_use_tls(fixture.apid.http, bundle_of(&files), &err), MS_EINVAL);
     client_create(&new);
     cr_assert(handshake(&new));
     cr_assert_str_eq(server_name(&new), "b", "a failed reload must keep the previous certificate");
@@ -333,7 +383,7 @@ Test(tls, certificate_changes_for_new_connections_only)
 
 Test(tls, client_certificates_are_required)
 {
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client client;
 
     directory_create();
@@ -341,8 +391,8 @@ Test(tls, client_certificates_are_required)
     make_certificate("friend");
     make_certificate("untrusted");
     files = files_of("server");
-    files.client_ca = path_of("friend", ".crt");
-    fixture_start_tls(1000, &files);
+    set_path(&files, MS_TLS_CA, path_of("friend", ".crt"));
+    fixture_start_tls(1000, bundle_of(&files));
 
     client_create(&client);
     cr_assert_eq(SSL_use_certificate_file(client.ssl, path_of("friend", ".crt"), SSL_FILETYPE_PEM),
@@ -379,14 +429,14 @@ Test(tls, invalid_record_after_a_pending_request_affects_no_other_client)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
     struct ms_command command;
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client client;
     struct ms_op_id id;
 
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    fixture_start_tls(FIXTURE_TIMEOUT_MS, &files);
+    fixture_start_tls(FIXTURE_TIMEOUT_MS, bundle_of(&files));
     client_create(&client);
     cr_assert(handshake(&client));
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);
@@ -407,14 +457,14 @@ Test(tls, request_before_close_notify_is_served_and_the_connection_closes)
 {
     static const char request[] = "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n";
     struct ms_instant start;
-    struct tls_files files;
+    struct ms_tls_settings files;
     struct client client;
     char text[64] = "";
 
     directory_create();
     make_certificate("a");
     files = files_of("a");
-    fixture_start_tls(100, &files);
+    fixture_start_tls(100, bundle_of(&files));
     client_create(&client);
     cr_assert(handshake(&client));
     cr_assert_gt(SSL_write(client.ssl, request, sizeof(request) - 1), 0);

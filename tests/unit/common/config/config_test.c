@@ -69,6 +69,19 @@ static void assert_rejected(int rc, const char *needle)
     cr_assert_not_null(strstr(err.text, needle), "\"%s\" does not name %s", err.text, needle);
 }
 
+Test(config, options_that_restrict_access_are_validated)
+{
+    assert_rejected(load("--cors", "app.example", NULL), "--cors");
+    assert_rejected(load("--cors", "https://app.example/", NULL), "--cors");
+    assert_rejected(load("--cors", "https://*.example", NULL), "--cors");
+    assert_rejected(load("--cors", "https://app.example,", NULL), "--cors");
+    assert_rejected(load("--allowed-hosts", "db1:9121", NULL), "--allowed-hosts");
+    assert_rejected(load("--listen-metrics", "9122", NULL), "--listen-metrics");
+    assert_rejected(load("--listen-metrics", "https://[::]:9122", NULL), "--tls-cert");
+    assert_rejected(load("--tls-client-crl", "list", NULL), "--tls-client-ca");
+    cr_assert_eq(load("--cors", "https://a.example,http://b.example:8080", NULL), MS_OK);
+}
+
 Test(config, defaults_match_the_manual)
 {
     char cwd[1024];

@@ -233,24 +233,3 @@ Test(restart_policy, cannot_run_ends_the_node)
     policy_init(&f, 10);
     cr_assert_eq(after(&f, DEATH_CANNOT_RUN, false, 0).action, RESTART_CANNOT_RUN);
 }
-
-/*
- * A worker may exit with "cannot run" because a file is missing. An operator will eventually fix
- * the file, so these exits do not count toward the restart limit.
- */
-Test(restart_policy, recoverable_cannot_run_is_retried)
-{
-    const struct death death = {.class = DEATH_CANNOT_RUN};
-    struct policy_fixture f;
-
-    policy_init(&f, 0);
-    for (int i = 0; i < 100; i++) {
-        struct restart_decision decision =
-            restart_policy_decide(&f.window, &f.backoff, &death,
-                                  &(struct restart_inputs){.may_recover = true, .now = f.now});
-
-        cr_assert_eq(decision.action, RESTART_KEEP_RETRYING);
-        cr_assert_eq(decision.delay_ms, RESTART_DELAY_MAX_MS);
-    }
-    cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
-}

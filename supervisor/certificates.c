@@ -1,0 +1,255 @@
+/*
+ * Changed files are detected by polling with stat(). Unlike inotify, polling also works on network
+ * file systems, and when Kubernetes replaces a symbolic link somewhere in the path. Files are
+ * loaded only after they have stayed the same for a whole interval, so that a partly written file,
+ * or a new certificate without its new key, is normally not read at all.
+ */
+#include "supervisor/certificates.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/log.h"
+#include "supervisor/worker/control.h"
+
+#define POLL_MS  1000
+#define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
+
+/*
+ * An expiry warning is logged during the last fifth of the validity period, but at most 30 days
+ * ahead. Tools that renew certificates typically do so when a third of the period is left.
+ */
+#define WARN_SHARE       5
+#define WARN_AHEAD_MAX_S (INT64_C(30) * 24 * 3600)
+#define WARN_INTERVAL_MS (UINT64_C(3600) * 1000)
+
+static const struct ms_control_empty empty;
+
+/* Reads and parses the files. May run on any thread. */
+static void load_files(const struct ms_tls_settings *settings, struct certificates_load *out)
+{
+    SSL_CTX *context;
+
+    out->rc = ms_tls_bundle_create(settings, &out->bundle_fd, &out->err);
+    if (out->rc != MS_OK) {
+        return;
+    }
+    out->rc = ms_tls_context_create(out->bundle_fd, MS_TLS_VERIFY_PEER, &context, &out->err);
+    if (out->rc != MS_OK) {
+        (void)close(out->bundle_fd);
+        return;
+    }
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+        out->validity[file] = ms_tls_context_validity(context, (enum ms_tls_file)file);
+    }
+    SSL_CTX_free(context);
+}
+
+static void warn_about_expiry(struct certificates *certificates)
+{
+    const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
+    const struct ms_instant now = ms_clock_now();
+
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+        const struct ms_tls_validity validity = certificates->validity[file];
+        const int64_t left_s = validity.until_s - now_s;
+        const time_t until = (time_t)validity.until_s;
+        char message[64];
+        char date[32];
+        struct tm tm;
+
+        if (validity.until_s == 0 || now.ns < certificates->warn_at[file].ns ||
+            left_s > WARN_AHEAD_MAX_S ||
+            left_s > (validity.until_s - validity.from_s) / WARN_SHARE) {
+            continue;
+        }
+        certificates->warn_at[file] = ms_clock_add_ms(now, WARN_INTERVAL_MS);
+        (void)strftime(date, sizeof(date), "%FT%TZ", gmtime_r(&until, &tm));
+        (void)snprintf(message, sizeof(message), "%s %s; replace it",
+                       ms_tls_file_name((enum ms_tls_file)file),
+                       left_s < 0 ? "has expired" : "expires soon");
+        ms_log(MS_LOG_WARN, message, MS_F_STR("file", certificates->settings.paths[file]),
+               MS_F_STR("not_after", date));
+    }
+}
+
+/* Turns a successful load into a failure if it would replace a valid certificate with an expired
+ * one. */
+static void reject_expired(const struct certificates *certificates, struct certificates_load *load)
+{
+    const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
+
+    if (load->rc == MS_OK && load->validity[MS_TLS_CERT].until_s < now_s &&
+        certificates->validity[MS_TLS_CERT].until_s >= now_s) {
+        (void)close(load->bundle_fd);
+        load->rc = ms_err_set(&load->err, MS_EINVAL, 0, "TLS certificate %s has expired",
+                              certificates->settings.paths[MS_TLS_CERT]);
+    }
+}
+
+/* Puts usable files into service. Otherwise leaves an error in *load and schedules a retry. */
+static void finish_load(struct certificates *certificates, struct certificates_load *load,
+                        uint64_t fingerprint)
+{
+    reject_expired(certificates, load);
+    certificates->tried_fingerprint = fingerprint;
+    if (load->rc != MS_OK) {
+        certificates->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
+        return;
+    }
+    certificates->retry_at = (struct ms_instant){0};
+    ms_file_close(certificates->bundle_fd);
+    certificates->bundle_fd = load->bundle_fd;
+    for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
+        const int64_t until_s = load->validity[file].until_s;
+
+        certificates->validity[file] = load->validity[file];
+        certificates->warn_at[file] = (struct ms_instant){0};
+        if (file != MS_TLS_KEY) {
+            ms_metrics_set(certificates->metrics, certificates->expiry_metrics[file],
+                           until_s > 0 ? (uint64_t)until_s : 0);
+        }
+    }
+    for (size_t i = 0; i < certificates->workers->count; i++) {
+        struct worker *worker = &certificates->workers->workers[i];
+
+        if (worker->role->role == certificates->role && worker_is_alive(worker)) {
+            worker_send(worker, MS_CONTROL_TLS_BUNDLE, &empty, &certificates->bundle_fd);
+        }
+    }
+    ms_log(MS_LOG_INFO, "loaded the TLS files",
+           MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]));
+    warn_about_expiry(certificates);
+}
+
+/* ---- polling ---- */
+
+static void run_poll(uv_work_t *work)
+{
+    struct certificates_poll *poll = MS_CONTAINER_OF(work, struct certificates_poll, work);
+    const uint64_t previous = poll->fingerprint;
+
+    poll->fingerprint = ms_tls_files_fingerprint(&poll->settings);
+    poll->has_loaded = poll->may_load && poll->fingerprint == previous;
+    if (poll->has_loaded) {
+        load_files(&poll->settings, &poll->load);
+        /* Free OpenSSL's thread-local state, because the pool's thread never exits. */
+        OPENSSL_thread_stop();
+    }
+}
+
+static void on_poll_done(uv_work_t *work, int status)
+{
+    struct certificates *certificates = MS_CONTAINER_OF(work, struct certificates, poll.work);
+    struct certificates_poll *poll = &certificates->poll;
+
+    (void)status; /* The work is never canceled. */
+    certificates->is_polling = false;
+    if (!poll->has_loaded) {
+        return;
+    }
+    if (poll->generation != certificates->generation) {
+        /* A configuration reload has read the files more recently. */
+        ms_file_close(poll->load.rc == MS_OK ? poll->load.bundle_fd : -1);
+        return;
+    }
+    finish_load(certificates, &poll->load, poll->fingerprint);
+    if (poll->load.rc != MS_OK) {
+        ms_metrics_add(certificates->metrics, MS_METRIC_TLS_RELOAD_FAILURES, 1);
+        ms_log_err(MS_LOG_ERROR, "cannot use the changed TLS files; keeping the previous ones",
+                   &poll->load.err);
+    }
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct certificates *certificates = MS_CONTAINER_OF(timer, struct certificates, timer);
+    struct certificates_poll *poll = &certificates->poll;
+
+    warn_about_expiry(certificates);
+    if (certificates->is_polling) {
+        return;
+    }
+    poll->settings = certificates->settings;
+    poll->generation = certificates->generation;
+    poll->may_load =
+        poll->fingerprint != certificates->tried_fingerprint ||
+        (certificates->retry_at.ns != 0 && ms_clock_now().ns >= certificates->retry_at.ns);
+    certificates->is_polling = true;
+    /* uv_queue_work() fails only if its callback is NULL. */
+    (void)uv_queue_work(timer->loop, &poll->work, run_poll, on_poll_done);
+}
+
+/* ---- interface ---- */
+
+void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
+                           struct worker_table *workers, struct ms_metrics *metrics)
+{
+    static const enum ms_metric expiry_metrics[MS_TLS_FILE_COUNT] = {
+        [MS_TLS_CERT] = MS_METRIC_TLS_EXPIRY_CERT,
+        [MS_TLS_CA] = MS_METRIC_TLS_EXPIRY_CLIENT_CA,
+        [MS_TLS_CRL] = MS_METRIC_TLS_EXPIRY_CLIENT_CRL,
+    };
+
+    *certificates = (struct certificates){.role = MS_ROLE_APID,
+                                          .expiry_metrics = expiry_metrics,
+                                          .workers = workers,
+                                          .metrics = metrics,
+                                          .bundle_fd = -1};
+    (void)uv_timer_init(loop, &certificates->timer); /* Cannot fail. */
+}
+
+static void read_settings(const struct ms_config *config, struct ms_tls_settings *out)
+{
+    memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
+    memcpy(out->paths[MS_TLS_KEY], config->tls_key, sizeof(config->tls_key));
+    memcpy(out->paths[MS_TLS_CA], config->tls_client_ca, sizeof(config->tls_client_ca));
+    memcpy(out->paths[MS_TLS_CRL], config->tls_client_crl, sizeof(config->tls_client_crl));
+    memcpy(out->cipher_suites, config->tls_cipher_suites, sizeof(config->tls_cipher_suites));
+    out->min_version = config->tls_min_version;
+}
+
+int certificates_configure(struct certificates *certificates, const struct ms_config *config,
+                           struct ms_err *err)
+{
+    struct certificates_load load;
+    uint64_t fingerprint;
+
+    read_settings(config, &certificates->settings);
+    if (certificates->settings.paths[MS_TLS_CERT][0] == '\0') {
+        return MS_OK;
+    }
+    certificates->generation++;
+    /* Take the fingerprint first, so that a change during the load causes another load. */
+    fingerprint = ms_tls_files_fingerprint(&certificates->settings);
+    load_files(&certificates->settings, &load);
+    finish_load(certificates, &load, fingerprint);
+    if (!certificates->is_polling) {
+        certificates->poll.fingerprint = fingerprint;
+    }
+    (void)uv_timer_start(&certificates->timer, on_timer, POLL_MS, POLL_MS); /* Cannot fail. */
+    if (load.rc != MS_OK) {
+        ms_metrics_add(certificates->metrics, MS_METRIC_TLS_RELOAD_FAILURES, 1);
+        *err = load.err;
+    }
+    return load.rc;
+}
+
+bool certificates_authenticate(const struct certificates *certificates)
+{
+    return certificates->validity[MS_TLS_CA].until_s != 0;
+}
+
+int certificates_send(const struct certificates *certificates, const struct worker *worker,
+                      struct ms_err *err)
+{
+    if (worker->role->role != certificates->role || certificates->bundle_fd < 0) {
+        return MS_OK;
+    }
+    return ms_control_send(worker->control_fd, MS_CONTROL_TLS_BUNDLE, &empty,
+                           &certificates->bundle_fd, err);
+}

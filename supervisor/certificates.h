@@ -1,0 +1,87 @@
+/*
+ * Loads the TLS files, passes them to the workers, and watches the files for changes.
+ *
+ * The supervisor checks each new set of files before a worker receives it (see
+ * common/tls/bundle.h). If the new files are unusable, the previous ones stay in service.
+ */
+#ifndef METASTORE_SUPERVISOR_CERTIFICATES_H
+#define METASTORE_SUPERVISOR_CERTIFICATES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "common/err.h"
+#include "common/ipc/metrics.h"
+#include "common/tls/context.h"
+#include "supervisor/worker/table.h"
+
+/* The result of reading and parsing the TLS files. */
+struct certificates_load {
+    int rc;
+    struct ms_err err; /* Set if rc is not MS_OK. */
+    int bundle_fd;     /* Set if rc is MS_OK. */
+    struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
+};
+
+/*
+ * One periodic check for changed files. It runs in libuv's thread pool, because the files may be on
+ * a slow file system. The event loop does not touch this struct while the check runs.
+ */
+struct certificates_poll {
+    uv_work_t work;
+    struct ms_tls_settings settings;
+    uint64_t generation;  /* Value of certificates.generation when the check started. */
+    uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */
+    bool may_load;        /* The check loads the files unless their fingerprint changes again. */
+    bool has_loaded;      /* The check has set `load`. */
+    struct certificates_load load;
+};
+
+/* The TLS files of one kind of connection. */
+struct certificates {
+    enum ms_role role; /* The workers of this role receive the bundle. */
+    /* For each file, the gauge that reports its expiry time. The key has none. */
+    const enum ms_metric *expiry_metrics;
+    struct worker_table *workers;
+    struct ms_metrics *metrics;
+
+    struct ms_tls_settings settings;
+    uint64_t generation; /* Counts the calls of certificates_configure(). */
+    int bundle_fd;       /* The bundle in service, or -1 if TLS is disabled. */
+    struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
+    struct ms_instant warn_at[MS_TLS_FILE_COUNT]; /* Earliest time of the next expiry warning. */
+
+    uint64_t tried_fingerprint; /* Fingerprint of the files at the last attempt to load them. */
+    struct ms_instant retry_at; /* Time at which to repeat a failed attempt, or 0. */
+    uv_timer_t timer;
+    bool is_polling;
+    struct certificates_poll poll;
+};
+
+/*
+ * Initializes the certificates of the client API, with TLS disabled. All arguments must outlive
+ * `certificates`.
+ */
+void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
+                           struct worker_table *workers, struct ms_metrics *metrics);
+
+/*
+ * Loads the files that `config` names, sends them to the running workers, and watches them from now
+ * on. Does nothing if `config` disables TLS. If the files are unusable, returns an error and keeps
+ * the previous files in service. The new files are then loaded as soon as they become usable.
+ */
+int certificates_configure(struct certificates *certificates, const struct ms_config *config,
+                           struct ms_err *err);
+
+/* Returns true if the files in service require the other side to present a certificate. */
+bool certificates_authenticate(const struct certificates *certificates);
+
+/*
+ * Sends the bundle in service to a worker that is starting, if the worker's role needs it. Returns
+ * the errors of ms_control_send().
+ */
+int certificates_send(const struct certificates *certificates, const struct worker *worker,
+                      struct ms_err *err);
+
+#endif
