@@ -22,7 +22,7 @@ int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_byte
     while (count < wanted) {
         count *= 2;
     }
-    /* The caller's pointer can have any object type, so it is accessed as bytes. */
+    /* Copy the caller's array pointer with memcpy(), because it can point to any object type. */
     memcpy(&array, items, sizeof(array));
     grown = reallocarray(array, count, item_bytes);
     if (grown == NULL) {

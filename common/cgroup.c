@@ -13,7 +13,7 @@
 
 #include "common/decimal.h"
 
-/* cgroup v1 reports the absence of a limit as a number above this one. */
+/* cgroup v1 reports "no limit" as a number larger than this constant. */
 #define UNLIMITED_BYTES (UINT64_C(1) << 62)
 
 static FILE *open_in(const char *directory, const char *name)
@@ -25,7 +25,9 @@ static FILE *open_in(const char *directory, const char *name)
                : NULL;
 }
 
-/* Lowers *limit_bytes to the number that follows `prefix` on a line of the file, if there is one.
+/*
+ * Reads a limit from the cgroup file `name`: the number after `prefix` at the start of a line. If
+ * that limit is lower than *limit_bytes, stores it in *limit_bytes.
  */
 static void lower_to(const char *directory, const char *name, const char *prefix,
                      uint64_t *limit_bytes)
@@ -34,7 +36,7 @@ static void lower_to(const char *directory, const char *name, const char *prefix
     char line[128];
 
     if (file == NULL) {
-        return; /* Each version of cgroups has only some of the files. */
+        return; /* A missing file is normal, because cgroup v1 and v2 use different file names. */
     }
     while (fgets(line, sizeof(line), file) != NULL) {
         uint64_t bytes;
@@ -50,7 +52,10 @@ static void lower_to(const char *directory, const char *name, const char *prefix
     (void)fclose(file);
 }
 
-/* Lowers *limit_bytes to the limits of all groups from `group` up to the mount point. */
+/*
+ * Lowers *limit_bytes to the lowest memory limit of `group` and its ancestors, up to the mount
+ * point.
+ */
 static void lower_to_ancestors(const char *mount_point, const char *group, uint64_t *limit_bytes)
 {
     char directory[PATH_MAX];
@@ -62,9 +67,13 @@ static void lower_to_ancestors(const char *mount_point, const char *group, uint6
     }
     do {
         lower_to(directory, "memory.max", "", limit_bytes);
-        lower_to(directory, "memory.high", "", limit_bytes); /* The kernel throttles above it. */
+        /* memory.high counts as a limit, because the kernel throttles a group that exceeds it. */
+        lower_to(directory, "memory.high", "", limit_bytes);
         lower_to(directory, "memory.limit_in_bytes", "", limit_bytes);
-        /* This value includes the ancestors that are not mounted. */
+        /*
+         * hierarchical_memory_limit includes the limits of ancestor groups that are outside the
+         * mounted subtree.
+         */
         lower_to(directory, "memory.stat", "hierarchical_memory_limit ", limit_bytes);
         slash = strrchr(directory + strlen(mount_point), '/');
         if (slash != NULL) {
@@ -91,7 +100,10 @@ static char *next_field(char **rest, const char *separators)
     return *rest != NULL ? strsep(rest, separators) : none;
 }
 
-/* Handles the mountinfo line "ID PARENT DEVICE ROOT MOUNT-POINT ... - TYPE SOURCE OPTIONS". */
+/*
+ * Lowers *limit_bytes to the memory limits under the cgroup mount that one mountinfo line
+ * describes. The line has the form "ID PARENT DEVICE ROOT MOUNT-POINT ... - TYPE SOURCE OPTIONS".
+ */
 static void lower_to_mount(char *line, bool is_v2, const char *group, uint64_t *limit_bytes)
 {
     char *tail = strstr(line, " - ");
@@ -114,7 +126,10 @@ static void lower_to_mount(char *line, bool is_v2, const char *group, uint64_t *
     }
     root = next_field(&line, " ");
     root_bytes = strcmp(root, "/") == 0 ? 0 : strlen(root);
-    /* If the group is not below the mounted root, only the mount point's own limit is known. */
+    /*
+     * If the process's group is outside the mounted subtree, only the limit at the mount point can
+     * be read.
+     */
     lower_to_ancestors(next_field(&line, " "),
                        strncmp(group, root, root_bytes) == 0 ? group + root_bytes : "",
                        limit_bytes);

@@ -12,8 +12,8 @@
 
 /*
  * Returns the current CLOCK_BOOTTIME. Values are comparable between processes on one machine within
- * one boot. This clock keeps running while the machine is suspended, so a leader lease expires
- * during a suspend just as it does on the other members.
+ * one boot. This clock keeps running while the machine is suspended, so a suspended leader's lease
+ * still expires on time.
  */
 struct ms_instant ms_clock_now(void);
 

@@ -40,8 +40,9 @@ struct ms_dir ms_dir_open(int at_fd, const char *path);
 bool ms_dir_next(struct ms_dir *dir);
 
 /*
- * Closes the directory. If the `rc` argument is an error, returns rc. Otherwise returns MS_EIO if
- * the directory could not be opened or read. `label` names the directory in the error message.
+ * Closes the directory. If the `rc` argument is an error, returns it unchanged. Otherwise returns
+ * MS_EIO if the directory could not be opened or read, and MS_OK if it could. `label` names the
+ * directory in the error message.
  */
 int ms_dir_close(struct ms_dir *dir, int rc, const char *label, struct ms_err *err);
 

@@ -8,8 +8,9 @@ enum ms_exit {
     MS_EXIT_OK = 0, /* stopped on request */
     /* a port is in use, the data directory is locked, or data is corrupt; do not restart */
     MS_EXIT_CANNOT_RUN = 1,
-    MS_EXIT_USAGE = 2,         /* invalid option, which the error message names */
-    MS_EXIT_RESTART_LIMIT = 3, /* supervisor only: a worker exceeded the restart limit */
+    MS_EXIT_USAGE = 2, /* invalid option, which the error message names */
+    /* supervisor only: a worker crashed more often than the restart limit allows */
+    MS_EXIT_RESTART_LIMIT = 3,
 
     /* The exit codes below are used only by worker processes. */
     MS_EXIT_INTERNAL = 70, /* internal error; the restart counts against --restart-intensity */

@@ -1,7 +1,8 @@
 /*
- * A chained hash table with linear hashing. The table doubles in rounds, by splitting one bucket at
- * a time. Buckets with an index below table->split have already been split in the current round, so
- * they use one more bit of the hash than the other buckets.
+ * A chained hash table that uses linear hashing. The table grows by splitting one bucket at a time.
+ * A round ends when every bucket has been split, which doubles the table. Buckets below the index
+ * table->split have been split in the current round, and use one more bit of the hash than the
+ * others.
  */
 #include "common/hash_table.h"
 
@@ -23,8 +24,8 @@ void ms_hash_table_init(struct ms_hash_table *table, ms_hash_of *hash_of)
 
     *table = (struct ms_hash_table){.hash_of = hash_of};
     /*
-     * For a buffer this small, getrandom() blocks until the kernel has entropy, and fails only if a
-     * signal interrupts it.
+     * Retry until getrandom() succeeds. For a buffer this small, it fails only if a signal
+     * interrupts its wait for entropy.
      */
     while (getrandom(table->secret, sizeof(table->secret), 0) < 0) {
         assert(errno == EINTR);

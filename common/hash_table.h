@@ -6,9 +6,9 @@
  * same hash, and the caller compares the keys.
  *
  * A key that a client can choose must be hashed with ms_hash_table_hash(). Otherwise the client
- * could send keys that all collide and make every lookup linear (hash flooding). The result of
- * ms_hash_table_hash() differs between tables and between runs, so nothing that is replicated or
- * persisted may depend on a hash value or on the order of iteration.
+ * could send keys that all collide and make every lookup linear (hash flooding). Hash values differ
+ * between tables and between runs. Replicated or persisted data must therefore never depend on a
+ * hash value or on the order of iteration.
  */
 #ifndef METASTORE_COMMON_HASH_TABLE_H
 #define METASTORE_COMMON_HASH_TABLE_H

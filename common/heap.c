@@ -36,8 +36,8 @@ static void put(struct ms_heap *heap, size_t at, struct ms_heap_node *node)
 }
 
 /*
- * Moves the vacant position `at` toward the root until `node` can be stored there without violating
- * the heap order. Returns the final position.
+ * Finds the place for `node` by moving the empty array slot `at` toward the root, as far as the
+ * heap order requires. Returns the slot's final index.
  */
 static inline size_t sift_up(struct ms_heap *heap, size_t at, const struct ms_heap_node *node)
 {
@@ -49,8 +49,8 @@ static inline size_t sift_up(struct ms_heap *heap, size_t at, const struct ms_he
 }
 
 /*
- * Moves the vacant position `at` toward the leaves until `node` can be stored there without
- * violating the heap order. Returns the final position.
+ * Finds the place for `node` by moving the empty array slot `at` toward the leaves, as far as the
+ * heap order requires. Returns the slot's final index.
  */
 static size_t sift_down(struct ms_heap *heap, size_t at, const struct ms_heap_node *node)
 {
@@ -68,7 +68,10 @@ static size_t sift_down(struct ms_heap *heap, size_t at, const struct ms_heap_no
     return at;
 }
 
-/* Fills the vacant position `at` with node, and moves node up or down as the order requires. */
+/*
+ * Stores `node` in the empty array slot `at`, and moves the node up or down as the heap order
+ * requires.
+ */
 static void place(struct ms_heap *heap, size_t at, struct ms_heap_node *node)
 {
     put(heap, sift_down(heap, sift_up(heap, at, node), node), node);

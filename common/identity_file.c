@@ -23,7 +23,10 @@ bool ms_identity_file_lock(int dir_fd)
     return result == 0;
 }
 
-/* Raises the digit in the first line. Returns MS_ECORRUPT, or MS_EIO with errno set. */
+/*
+ * Raises the one-digit cluster version in the identity file's first line to `digit`, unless it is
+ * already that high. Returns MS_ECORRUPT if the line is invalid, or MS_EIO with errno set.
+ */
 static int raise_digit(int dir_fd, char digit)
 {
     char line[DIGIT_AT + 2] = "";
@@ -52,7 +55,8 @@ int ms_identity_file_require_version(const char *node_dir, uint32_t cluster_vers
     int dir_fd;
     int rc;
 
-    assert(cluster_version <= 9); /* A longer number cannot be written in place. */
+    /* The version is overwritten in place, so it must be a single digit. */
+    assert(cluster_version <= 9);
     if (cluster_version <= MS_CLUSTER_VERSION_1) {
         return MS_OK;
     }

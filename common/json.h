@@ -47,7 +47,7 @@ struct ms_json_scanner {
 struct ms_json_string {
     const uint8_t *data;
     size_t len_bytes;
-    bool has_escapes; /* If false, the text needs no decoding. */
+    bool has_escapes; /* True if the string contains escapes and therefore needs decoding. */
 };
 
 /* Skips whitespace and returns the next byte without consuming it, or 0 at the end of the input. */

@@ -127,7 +127,9 @@ static void put_end(struct line *line, const char *text)
     line->used_bytes += len_bytes;
 }
 
-/* Returns true if a logfmt value is empty, or has a separator or a character that needs escaping.
+/*
+ * Returns true if a logfmt value must be quoted, because it is empty or contains a separator or a
+ * character that needs escaping.
  */
 static bool needs_quotes(const char *text)
 {
@@ -191,7 +193,10 @@ static void put_string(struct line *line, const char *value)
     } else if (line->format == MS_LOG_JSON || needs_quotes(value)) {
         put_quoted(line, value);
     } else {
-        /* nothing needs escaping, but put_escaped() truncates at a character boundary */
+        /*
+         * the value needs no escaping; put_escaped() is used so that truncation happens at a
+         * character boundary
+         */
         put_escaped(line, value);
     }
 }

@@ -39,7 +39,7 @@ struct ms_log_field {
     union {
         uint64_t u64;
         int64_t i64;
-        const char *str; /* may be NULL; escaped when the line is written */
+        const char *str; /* string value of the field, or NULL; escaped when the line is written */
     } value;
 };
 

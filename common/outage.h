@@ -2,8 +2,8 @@
  * Outages: the reasons why a member knows that it cannot serve current data.
  *
  * apid determines the outage (apid/store/outage.h) and reports it to clients, in /readyz, in the
- * log and in the metric metastore_outage, which the status command reads. A halt is an outage that
- * only storaged can detect. storaged declares it by setting api_links.halt.
+ * log and in the metric metastore_outage, which the status command reads. Some outages, called
+ * halts, can be detected only by storaged, which reports them to apid by setting api_links.halt.
  */
 #ifndef METASTORE_COMMON_OUTAGE_H
 #define METASTORE_COMMON_OUTAGE_H
@@ -13,8 +13,8 @@
 /*
  * X(enumerator, name, description)
  *
- * Each outage has a row in common/ipc/metrics.h, in the same order. A description is inserted into
- * JSON without escaping.
+ * common/ipc/metrics.h must list one gauge for each outage, in the same order as this table. A
+ * description is inserted into JSON without escaping.
  */
 #define MS_OUTAGE_LIST(X)                                                      \
     X(NO_LEADER, "no_leader", "no leader")                                     \
@@ -37,8 +37,8 @@ const char *ms_outage_name(enum ms_outage outage);
 const char *ms_outage_text(enum ms_outage outage);
 
 /*
- * Returns true if the outage is a fault of this member, so that another member can serve the
- * client. The absence of a leader may instead affect the whole cluster.
+ * Returns true if the outage is a fault of this member alone, so another member can serve the
+ * client. A missing leader does not count, because it might affect the whole cluster.
  */
 bool ms_outage_is_local(enum ms_outage outage);
 

@@ -12,19 +12,19 @@
 
 #include "common/err.h"
 
-/* The version of a cluster whose version has never been raised. */
+/* The initial cluster version, which a cluster keeps until its version is first raised. */
 #define MS_CLUSTER_VERSION_1 1u
 #define MS_CLUSTER_VERSION_2 2u
 
 /*
- * Returns the highest cluster version that this build supports. This is a function, so that the
- * upgrade tests can build an older version by replacing one object.
+ * Returns the highest cluster version that this build supports. It is a function rather than a
+ * constant, so that upgrade tests can simulate an older build by replacing one object file.
  */
 uint32_t ms_version_cluster_max(void);
 
 /*
- * Returns MS_OK if this build supports a cluster version. Otherwise returns MS_EVERSION, with a
- * message that begins with `subject`, which names the data that has the version.
+ * Returns MS_OK if this build supports the cluster version `version`, and MS_EVERSION otherwise.
+ * `subject` names the data that requires the version, and starts the error message.
  */
 int ms_version_check_cluster(uint64_t version, const char *subject, struct ms_err *err);
 

@@ -59,8 +59,8 @@ static struct member_address *address_for(struct address_book *book, node_id id)
 
 /*
  * Adds the URL that a member advertised to the `contacts` list, and returns the list's new length.
- * If the member knows a newer cluster configuration than this node, the advertised URL becomes the
- * member's primary URL. Otherwise the advertised URL becomes the fallback URL.
+ * The advertised URL becomes the member's primary URL if the member has a newer cluster
+ * configuration than this node. Otherwise it is only a fallback.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -99,8 +99,8 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Use the membership in admission.conf, because the applied membership lacks some initial
-         * members until all bootstrap entries are applied.
+         * Use the member list in admission.conf rather than the applied membership. Until all
+         * bootstrap entries are applied, the applied membership lacks some initial members.
          */
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {
@@ -196,7 +196,7 @@ static void broadcast_address(struct address_book *book, const struct member_add
         const node_id to = conf->members[i].id;
 
         if (to != book->admission->self && to != address->id) {
-            /* If sending fails, the address is sent again in the next gossip interval. */
+            /* If sending fails, the address is sent again after the next election timeout. */
             (void)peers_network_send_control(book->network, to, PEERS_CONTROL_ADDRESS_GOSSIP,
                                              control,
 
@@ -217,8 +217,8 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
         const struct member_address *address = find_address(book, conf->members[i].id);
 
         /*
-         * Send gossip only about connected members. The address of a disconnected member might be
-         * stale, and could overwrite a correct address on the receiver.
+         * Pass on only the addresses of connected members. The address of a disconnected member
+         * might be stale, and could overwrite a correct address on the receiver.
          */
         if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
             peers_network_is_connected(book->network, address->id)) {

@@ -1,10 +1,12 @@
 /*
- * Address book: tracks the peer URLs and client URLs that members advertise.
+ * Address book: tracks the peer URLs and client URLs that members advertise. It combines these URLs
+ * with the membership to produce the list of members that the peer transport connects to.
  *
- * The membership alone is not enough. A lagging or new member must respond to a leader that is not
- * yet in its membership. A member might no longer use the URL that the membership records. Client
- * URLs are known only to the member itself. The address book combines the membership and the
- * advertised URLs into the list of members that the peer transport connects to.
+ * The membership alone is not enough, for three reasons:
+ *
+ *   - A lagging or new member must respond to a leader that is not yet in its membership.
+ *   - A member might no longer use the URL that the membership records.
+ *   - Client URLs are known only to the member itself.
  */
 #ifndef METASTORE_RAFTD_ADDRESS_BOOK_H
 #define METASTORE_RAFTD_ADDRESS_BOOK_H
@@ -60,14 +62,15 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
                                 size_t len_bytes);
 
 /*
- * Sends the new peer URLs of members that have moved to the other members, at most once per
+ * Tells the other members about any member that has moved to a new peer URL. Sends at most once per
  * election timeout. Call this function on every tick.
  */
 void address_book_send_gossip(struct address_book *book, struct ms_instant now);
 
 /*
- * Records a member's address that another peer reported by gossip. Returns MS_EPROTO if the message
- * is malformed, or MS_EDROPPED if that member is already connected or the address book is full.
+ * Records a member's address that a different peer has passed on. Returns MS_EPROTO if the message
+ * is malformed. Returns MS_EDROPPED if that member is already connected or the address book is
+ * full.
  */
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
 

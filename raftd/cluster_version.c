@@ -30,7 +30,10 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied)
     version->current = (uint32_t)applied;
 }
 
-/* Returns true if the leader has not yet had the time to raise the version. */
+/*
+ * Returns true if there is no leader, or if the leader has been known for less than an election
+ * timeout. The leader might then still be about to raise the cluster version.
+ */
 static bool leader_is_new(const struct cluster_version *version, struct ms_instant now)
 {
     return version->leader == 0 ||
@@ -76,7 +79,7 @@ int cluster_version_handle_report(struct cluster_version *version, node_id from,
     return MS_OK;
 }
 
-/* Returns the highest version that every member is known to allow. */
+/* Returns the highest cluster version that every member is known to allow. */
 static uint32_t allowed_by_all(const struct cluster_version *version, struct ms_instant now)
 {
     uint32_t lowest = cluster_version_allowed(version);
@@ -101,7 +104,7 @@ static void send_report(struct cluster_version *version, struct ms_instant now)
     uint8_t report[REPORT_BYTES];
 
     ms_le_put_u32(report, cluster_version_allowed(version));
-    /* A report that cannot be sent is replaced by the next one. */
+    /* Ignore a send failure, because the report is repeated after the next heartbeat interval. */
     (void)peers_network_send_control(version->network, version->leader,
                                      PEERS_CONTROL_CLUSTER_VERSION, report, sizeof(report));
     version->next_report_at = ms_clock_add_ms(now, version->config->heartbeat_interval_ms);
@@ -127,7 +130,10 @@ uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant 
         }
         return 0;
     }
-    /* Until a new leader has committed an entry, its membership may be out of date. */
+    /*
+     * Wait until a new leader has committed an entry in its term. Before that, its list of members
+     * might be out of date.
+     */
     if (!basic->term_committed || now.ns < version->next_proposal_at.ns) {
         return 0;
     }

@@ -1,14 +1,14 @@
 /*
- * Raises the cluster version (common/version.h), and keeps commands of later versions out of the
- * log.
+ * Raises the cluster version (common/version.h), and keeps commands that require a later version
+ * out of the Raft log.
  *
- * A member that allows a later version than the current one reports that to the leader on every
- * tick. The leader proposes the lowest version that any member allows, including learners. A report
- * expires after an election timeout, so a member that is down or was rolled back holds the version
- * back.
+ * If a member allows a later version than the current one, it reports its highest allowed version
+ * to the leader on every tick. The leader proposes the highest version that all members allow,
+ * including learners. A report expires after an election timeout, so the version is not raised
+ * while a member is down or has been rolled back to an older build.
  *
  * Each node checks only the commands of its own workers. The leader need not check forwarded
- * commands, because the sender has applied the version that they require.
+ * commands, because the sender has already applied the version that they require.
  */
 #ifndef METASTORE_RAFTD_CLUSTER_VERSION_H
 #define METASTORE_RAFTD_CLUSTER_VERSION_H
@@ -28,15 +28,21 @@ struct cluster_version_report {
     struct ms_instant expires_at;
 };
 
-/* The node sets the first four fields, which are borrowed. All other fields start as zero. */
+/*
+ * The caller sets the first four fields, which are borrowed pointers, and zeroes all other fields.
+ */
 struct cluster_version {
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic;
     const struct ms_conf_state *conf;
 
-    uint32_t current; /* The highest version that storaged has reported, or 0 before its report. */
-    node_id leader;   /* The leader as of the last cluster_version_run(). */
+    /*
+     * The highest cluster version that storaged has reported as applied, or 0 before the first
+     * report.
+     */
+    uint32_t current;
+    node_id leader; /* The leader as of the last cluster_version_run(). */
     struct ms_instant leader_since;
     struct ms_instant next_report_at;
     struct ms_instant next_proposal_at;
@@ -47,11 +53,15 @@ struct cluster_version {
 /* Returns the highest cluster version that this build and --max-cluster-version allow. */
 uint32_t cluster_version_allowed(const struct cluster_version *version);
 
-/* Records the cluster version that storaged has applied. Ignores a version that is not higher. */
+/*
+ * Records the cluster version that storaged has applied. Does nothing unless it is higher than the
+ * recorded version.
+ */
 void cluster_version_applied(struct cluster_version *version, uint64_t applied);
 
 /*
- * Checks an encoded command from an apid or from storaged, which must be in private memory.
+ * Checks whether the cluster version allows an encoded command from an apid or from storaged. The
+ * command must not be in shared memory.
  *
  *   MS_OK        the command may be proposed
  *   MS_EAGAIN    the command requires a later version, which a new leader may be about to set
@@ -66,8 +76,9 @@ int cluster_version_handle_report(struct cluster_version *version, node_id from,
                                   const uint8_t *data, size_t len_bytes, struct ms_instant now);
 
 /*
- * Reports the allowed version to the leader if a report is due. On the leader, returns the version
- * that must be proposed now. Returns 0 if there is nothing to propose.
+ * Does the periodic work of raising the cluster version. A follower reports its highest allowed
+ * version to the leader when a report is due. Returns the version that the caller must propose now,
+ * or 0 if there is none. Only the leader returns a nonzero version.
  */
 uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant now);
 

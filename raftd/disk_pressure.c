@@ -9,8 +9,9 @@
 #include "common/log.h"
 
 /*
- * A follower that is low on disk space still accepts this many bytes of put commands. It must
- * accept those puts to reach a later log entry, which might be a delete that frees space.
+ * A follower that is low on disk space still accepts this many bytes of put commands. Entries
+ * arrive in log order, so the follower must accept those puts before it can receive a later delete
+ * that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -49,8 +50,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if no quorum can be formed without a voter whose disk space is at `level` or worse.
- * At least one voter must be at such a level, and only connected voters count toward the quorum.
+ * Returns true if voters whose disk space is at `level` or worse prevent a quorum. That is the case
+ * if there is at least one such voter, and the other connected voters are not a majority.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -78,8 +79,8 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the disk space level of the best available quorum. The level of a quorum is the level of
- * its worst member. This node must be the leader.
+ * Returns the disk space level of the quorum that has the most space. The level of a quorum is the
+ * level of its member with the least space. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)
@@ -174,8 +175,8 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
 }
 
 /*
- * Sends the local disk space level (sent_level) to a peer. Schedules a retry if sending fails on an
- * open connection.
+ * Sends the local disk space level to a peer. If sending fails although the peer is connected,
+ * schedules a retry.
  */
 static void send_level(struct disk_pressure *disk, node_id peer)
 {

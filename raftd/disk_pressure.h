@@ -30,13 +30,17 @@ struct disk_pressure {
     node_id self;
     const struct peers_network *network;
     const struct log_client
-        *log; /* Provides the disk space level and the write stall state that storaged reports. */
+        /*
+         * Connection to storaged's log. It provides the local disk space level, and shows whether
+         * storaged has paused writes.
+         */
+        *log;
     /* Peers whose disks are nearly full or full. */
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Disk space level of the best available quorum. The level of a quorum is the level of its
-     * worst member. Always MS_LOG_SPACE_OK unless this node is the leader.
+     * Disk space level of the quorum that has the most space. The level of a quorum is the level of
+     * its member with the least space. Always MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
@@ -51,7 +55,7 @@ struct disk_pressure {
      * entries that grow the store.
      */
     uint64_t low_space_bytes;
-    bool drops_appends; /* True while this follower drops appends for lack of disk space. */
+    bool drops_appends; /* True while this follower drops MsgApps for lack of disk space. */
 };
 
 /*
@@ -69,8 +73,8 @@ bool disk_pressure_has_space(const struct disk_pressure *disk, const uint8_t *co
                              size_t len_bytes);
 
 /*
- * Returns true if the command must wait until storaged's write stall (a temporary shortage of disk
- * space) ends.
+ * Returns true if the command must wait because storaged has temporarily paused writes to free disk
+ * space.
  */
 bool disk_pressure_write_stalled(const struct disk_pressure *disk, const uint8_t *command,
                                  size_t len_bytes);
@@ -84,7 +88,10 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
                                 const struct membership *membership,
                                 const struct raft_message *append);
 
-/* Returns the local disk space level, which is MS_LOG_SPACE_FULL while the node drops appends. */
+/*
+ * Returns the local disk space level. The result is MS_LOG_SPACE_FULL while this follower drops
+ * MsgApps for lack of space.
+ */
 enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *disk);
 
 /* Returns true if any peer has reported that it is out of disk space. */

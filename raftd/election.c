@@ -7,8 +7,8 @@
 #include "common/clock.h"
 
 /*
- * Number of election timeouts during which a node keeps retrying an early campaign, meaning a
- * campaign that does not wait for the election timeout (see election.h).
+ * Number of election timeouts during which a node keeps retrying an early campaign. An early
+ * campaign starts without waiting for the election timeout (see election.h).
  */
 #define EARLY_TIMEOUTS 2u
 
@@ -28,9 +28,9 @@ void election_start(struct election *election, enum election_history history, st
     election->leaderless_since = now;
     election->can_vote_at = now;
     /*
-     * Before the restart, this node might have given a leader a lease guarantee (Raft thesis
-     * 6.4.1). That is a promise not to vote for another node for an election timeout. Guarantees
-     * are not persisted, so the node assumes that it gave one.
+     * Before the restart, this node might have promised a leader not to vote for another node for
+     * one election timeout (Raft thesis 6.4.1). Such promises are not stored on disk, so assume
+     * that the node made one.
      */
     if (config->read_mode == MS_READ_LEASE && history == ELECTION_MAY_HAVE_FOLLOWED) {
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
@@ -69,8 +69,8 @@ void election_allow_retry(struct election *election)
 }
 
 /*
- * Voters campaign one after another when the leader (`peer`) is down. Returns the number of voters
- * whose turn comes before this node's.
+ * Returns the number of voters that campaign before this node when the leader, `peer`, is down. The
+ * voters campaign one after another.
  */
 static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
                               node_id peer)
@@ -89,10 +89,10 @@ static uint64_t campaign_rank(const struct election *election, const struct ms_c
 }
 
 /*
- * If connections to the leader fail with "connection refused", followers do not need to wait for
- * the election timeout. The voters campaign one after another to avoid a split vote. If the leader
- * is actually alive and a firewall rejected the connection, the other voters still follow the
- * leader and the pre-vote fails. With lease reads the node always waits, because the leader lease
+ * Followers need not wait for the election timeout if connections to the leader fail with
+ * "connection refused". The voters campaign one after another to avoid a split vote. This is safe
+ * even if the leader is alive and a firewall rejected the connection, because the other voters then
+ * reject the pre-vote. If lease reads are enabled, the node always waits, because the leader lease
  * depends on the full election timeout.
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
@@ -112,9 +112,10 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
- * A sole voter campaigns without waiting for the election timeout. It waits only until any leader
- * lease of a recently removed voter has expired. No node campaigns while a configuration change is
- * committed but not yet applied, because the core would not start the election.
+ * A sole voter campaigns without waiting for the election timeout. However, a recently removed
+ * voter might still hold a leader lease, so the sole voter waits until that lease has expired. No
+ * node campaigns while a configuration change is committed but not yet applied, because the core
+ * would not start the election.
  */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now)

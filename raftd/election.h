@@ -14,8 +14,8 @@
 
 struct election {
     /*
-     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
-     * other fields. The pointers are borrowed.
+     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct admission *admission;
@@ -30,8 +30,8 @@ struct election {
     /* End of the period in which the node campaigns without waiting for the election timeout. */
     struct ms_instant early_until;
     /*
-     * True if the node is allowed another early campaign (one that precedes the election timeout),
-     * because an event or tick has occurred since the last attempt.
+     * True if the node is allowed to try again to campaign before the election timeout. A tick or
+     * another event since the last attempt sets this flag.
      */
     bool early_due;
     /*
@@ -63,8 +63,9 @@ void election_start(struct election *election, enum election_history history,
 bool election_track_leader(struct election *election, struct ms_instant now);
 
 /*
- * Allows one more campaign before the election timeout. Call this function on every tick and for
- * every new connection, because the peers might have been unreachable during the last campaign.
+ * Allows one more attempt to campaign before the election timeout expires. Call this function on
+ * every tick and for every new peer connection, because the peers might have been unreachable
+ * during the last attempt.
  */
 void election_allow_retry(struct election *election);
 
@@ -87,8 +88,8 @@ bool election_should_campaign(struct election *election, const struct entry_stor
 void election_give_guarantee(struct election *election, struct ms_instant until);
 
 /*
- * Returns true if this MsgVote, MsgPreVote or MsgTimeoutNow is allowed to be passed to the Raft
- * core.
+ * Returns true if the caller is allowed to pass this MsgVote, MsgPreVote or MsgTimeoutNow to the
+ * Raft core.
  */
 bool election_may_vote(const struct election *election, const struct raft_message *message,
                        struct ms_instant now);

@@ -17,14 +17,15 @@
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Number of election timeouts without a commit before the quorum is reported as stalled. This is
- * longer than a leader needs to detect its own stalled disk and transfer leadership.
+ * Number of election timeouts in which the commit index must stand still before the quorum is
+ * reported as stalled. A leader with a stalled disk needs less time than this to notice the stall
+ * and transfer leadership.
  */
 #define COMMIT_TIMEOUTS 3u
 
 /*
- * Updates log_stalled, and logs a message whenever the value changes. Followers run this check too,
- * because their clients depend on the local disk as well.
+ * Updates log_stalled, and logs a message when the disk stalls or recovers. This check runs on
+ * followers as well as on the leader, because a follower's clients also depend on the local disk.
  */
 static void check_disk(struct health *health, uint64_t waits_ms, bool has_storaged)
 {
@@ -52,9 +53,9 @@ static void check_disk(struct health *health, uint64_t waits_ms, bool has_storag
 }
 
 /*
- * Forgets a leader that has stopped sending messages. The core forgets a leader only by
- * campaigning, but learners, joining nodes and nodes with a stalled disk never campaign. Without
- * this check, the clients of such nodes would wait forever.
+ * Makes the core forget a leader that has stopped sending messages. By itself, the core forgets a
+ * leader only when it campaigns. Learners, joining nodes and nodes with a stalled disk never
+ * campaign, so without this check their clients would wait forever.
  */
 static void check_leader(struct health *health, struct raft *raft)
 {
@@ -82,9 +83,10 @@ static bool awaits_majority(const struct health *health)
 }
 
 /*
- * Detects a stalled quorum. Voters with stalled disks still respond to heartbeats, so the leader
- * keeps its leadership even though no entry is committed. Heavy load does not trigger this check,
- * because the commit index still advances under load.
+ * Detects that a quorum of voters has stopped writing entries to disk. Voters with stalled disks
+ * still respond to heartbeats, so the leader keeps its leadership even though no entry is
+ * committed. Heavy load does not trigger this check, because the commit index still advances under
+ * load.
  */
 static void check_commit(struct health *health)
 {
@@ -121,7 +123,8 @@ void health_leader_changed(struct health *health)
 }
 
 /*
- * Returns true if the MsgApp conflicts with a locally applied entry. The core does not check this.
+ * Returns true if the MsgApp conflicts with an entry that this node has already applied. The Raft
+ * core does not check for such a conflict.
  */
 static bool conflicts_with_applied(const struct health *health, const struct raft_message *append,
                                    raft_index applied)
@@ -143,9 +146,9 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 
 /*
  * Returns true if the leader of `term` lacks entries that are committed on this node. This node
- * records its commit index when it learns of a leader. A lower read index from that leader proves
- * that entries are missing. Comparing terms cannot detect every divergence, because a cluster that
- * was bootstrapped twice reuses the same terms.
+ * records its commit index when it learns of a leader. If that leader later returns a read index
+ * below the recorded index, the leader lacks entries. Comparing terms is not enough, because a
+ * cluster that was bootstrapped twice reuses the same terms.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {
@@ -191,7 +194,7 @@ raft_index health_cluster_commit(const struct health *health)
     return MAX(health->leader_commit, health->basic->commit);
 }
 
-/* A peer without a slot takes the slot with the oldest contact time. */
+/* If the peer is not in last_contact yet, it replaces the element with the oldest contact time. */
 void health_record_contact(struct health *health, node_id peer, struct ms_instant now)
 {
     struct peer_contact *slot = &health->last_contact[0];

@@ -17,8 +17,8 @@ struct peer_contact {
 
 struct health {
     /*
-     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
-     * other fields. The pointers are borrowed.
+     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -38,9 +38,10 @@ struct health {
      */
     uint64_t waiting_ticks;
     raft_index leader_commit; /* Highest commit index that a leader has announced. */
-    bool quorum_stalled;      /* True if waiting_ticks exceeds its limit. */
-    raft_term leader_term;    /* Term of the last known leader. */
-    /* Local commit index at the time when the leader of leader_term became known. */
+    /* True if entries have been waiting too long to be committed, as counted by waiting_ticks. */
+    bool quorum_stalled;
+    raft_term leader_term; /* Term of the last known leader. */
+    /* This node's commit index at the time when it learned of the leader of leader_term. */
     raft_index local_index_min;
     /*
      * Term of a leader whose log conflicts with entries that this node has applied, or 0 if there

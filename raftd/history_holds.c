@@ -1,6 +1,6 @@
 /*
- * A PEERS_CONTROL_HISTORY_HOLD message contains the revision as 8 little-endian bytes. UINT64_MAX
- * releases the sender's hold.
+ * A PEERS_CONTROL_HISTORY_HOLD message contains the oldest revision that the sender's readers need,
+ * as 8 little-endian bytes. UINT64_MAX means that they need no old revision.
  */
 #include "raftd/history_holds.h"
 
@@ -15,7 +15,10 @@ void history_holds_init(struct history_holds *holds, node_id self,
 {
     *holds = (struct history_holds){
         .self = self, .network = network, .metrics = metrics, .sent_revision = UINT64_MAX};
-    /* Keep what the previous raftd knew until the peers have reported again. */
+    /*
+     * The previous raftd process stored the oldest revision that the peers need in the metrics
+     * page. Use that revision until the peers have had time to report again.
+     */
     holds->peers[0] =
         (struct peer_hold){.revision = ms_metrics_own_history_hold(metrics),
                            .expires_at = ms_clock_add_ms(now, HISTORY_HOLDS_EXPIRY_MS)};
@@ -53,14 +56,20 @@ void history_holds_tick(struct history_holds *holds, const struct ms_conf_state 
     ms_le_put_u64(report, revision);
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != holds->self) {
-            /* A lost hold is repeated, and a lost release is made up for by the expiry. */
+            /*
+             * A send failure is harmless. A needed revision is reported again periodically, and an
+             * outdated report expires on the peer.
+             */
             (void)peers_network_send_control(holds->network, conf->members[i].id,
                                              PEERS_CONTROL_HISTORY_HOLD, report, sizeof(report));
         }
     }
 }
 
-/* Returns the entry of a peer. A peer without an entry gets the one that expires first. */
+/*
+ * Returns the array element that holds a peer's report. If the peer has none, returns the element
+ * that expires first, for reuse.
+ */
 static struct peer_hold *entry_of(struct history_holds *holds, node_id id)
 {
     struct peer_hold *oldest = &holds->peers[0];

@@ -1,10 +1,12 @@
 /*
- * History holds: tells the other members the oldest revision that this node's readers need, and
- * collects their reports. Automatic history compaction does not go beyond any of these revisions.
+ * History holds: keep automatic history compaction from removing revisions that readers on any
+ * member still need. A hold is the oldest revision that a reader needs. This module reports this
+ * node's hold to the other members and collects their reports.
  *
- * The apids publish their holds in the metrics page, and raftd publishes the lowest hold of the
- * peers there for storaged. Every member receives the reports, so a new leader already knows them.
- * A report expires unless it is repeated, so a member that is down or partitioned holds nothing.
+ * The apids publish their holds in the shared metrics page. raftd publishes the lowest hold of the
+ * peers in the same page, where storaged reads it. Every member receives the reports, so a new
+ * leader already knows them. A report expires unless it is repeated, so a member that is down or
+ * partitioned cannot block compaction.
  */
 #ifndef METASTORE_RAFTD_HISTORY_HOLDS_H
 #define METASTORE_RAFTD_HISTORY_HOLDS_H
@@ -14,43 +16,53 @@
 #include "common/ipc/metrics.h"
 #include "raftd/peer/peers.h"
 
-/* Minimum interval between reports. */
+/* Minimum interval between two reports of the oldest revision that this node's readers need. */
 #define HISTORY_HOLDS_REPORT_MS 50
-/* Interval at which an unchanged hold is reported again. */
+/*
+ * Interval at which this node repeats its report if the oldest revision that its readers need has
+ * not changed.
+ */
 #define HISTORY_HOLDS_REPEAT_MS 1000
-/* Time after which a peer's report is ignored. */
+/* Time after which a peer's report of the oldest revision that it needs expires. */
 #define HISTORY_HOLDS_EXPIRY_MS 5000
 
 struct peer_hold {
     node_id id;
     uint64_t revision;
-    struct ms_instant expires_at; /* The entry is unused after this time. */
+    struct ms_instant expires_at; /* The peer's report is ignored after this time. */
 };
 
 struct history_holds {
     node_id self;
     const struct peers_network *network;
     struct ms_metrics *metrics;
-    /* The extra entry is for the hold that the previous raftd left in the metrics page. */
+    /*
+     * The oldest revision that each peer needs. One extra element holds the revision that the
+     * previous raftd process left in the metrics page.
+     */
     struct peer_hold peers[MS_STATUS_MEMBERS_MAX + 1];
     uint64_t sent_revision;
     struct ms_instant sent_at;
 };
 
-/* Initializes the state. network and metrics must outlive it. */
+/* Initializes `holds`. `network` and `metrics` must outlive `holds`. */
 void history_holds_init(struct history_holds *holds, node_id self,
                         const struct peers_network *network, struct ms_metrics *metrics,
                         struct ms_instant now);
 
 /*
- * Expires old reports, and sends this node's hold to the members in conf. Call it on each tick. If
- * is_stalled is set, the node cannot store new entries, so its readers make no progress and hold
- * nothing.
+ * Expires old reports from peers, and tells the members in `conf` the oldest revision that this
+ * node's readers need. Call this function on every tick. Pass true for is_stalled if the node
+ * cannot store new entries. Its readers then make no progress, so the node reports that it needs no
+ * old revision.
  */
 void history_holds_tick(struct history_holds *holds, const struct ms_conf_state *conf,
                         bool is_stalled, struct ms_instant now);
 
-/* Records a peer's report. Returns MS_EPROTO if the message is malformed. */
+/*
+ * Records a peer's report of the oldest revision that its readers need. Returns MS_EPROTO if the
+ * message is malformed.
+ */
 int history_holds_handle_report(struct history_holds *holds, node_id from, const uint8_t *data,
                                 size_t len_bytes, struct ms_instant now);
 

@@ -7,7 +7,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-/* Number of unsuccessful requests to one transferee before the leader tries another. */
+/*
+ * Number of times that the leader asks the same member to take over leadership before it tries
+ * another member.
+ */
 #define TRANSFEREE_ATTEMPTS_MAX 2u
 
 /* Minimum number of election timeouts between leadership transfers caused by a full disk. */
@@ -143,8 +146,8 @@ static void advance_transfer(struct leader_transfer *transfer, struct raft *raft
     if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL) {
             /*
-             * Give up the transfer but remain the leader, because a node with a full disk can still
-             * serve reads.
+             * Give up the transfer but remain the leader, because a leader with a full disk can
+             * still serve reads.
              */
             end_transfer(transfer);
             return;
@@ -216,7 +219,10 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
     } else if (leads && disk_stalled) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
-        /* The node may still campaign, because it may have the only complete log of a quorum. */
+        /*
+         * This node's state has diverged, so give up leadership. The node is still allowed to
+         * campaign, because it might be the only member of a quorum that has the complete log.
+         */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_FULL, now);
@@ -227,8 +233,8 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * Resend the request for a leadership transfer that the member service started. If memory
-         * is exhausted, the next tick tries again.
+         * The member service started this leadership transfer, so only resend its MsgTimeoutNow. If
+         * memory is exhausted, the next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

@@ -23,21 +23,29 @@ enum leader_transfer_reason {
     LEADER_TRANSFER_REMOVED,       /* This node is no longer a voter. */
     LEADER_TRANSFER_DISK_STALLED,  /* storaged has not acknowledged a write for an election timeout.
                                     */
-    LEADER_TRANSFER_DISK_FULL,     /* The local disk is full, and another member may have space. */
-    LEADER_TRANSFER_DIVERGED,      /* The local state is wrong, and only a leader can repair it. */
+    /* The local disk is full, and another member might have more space. */
+    LEADER_TRANSFER_DISK_FULL,
+    /*
+     * The local state has diverged. Repairing it requires a snapshot from another member that is
+     * the leader.
+     */
+    LEADER_TRANSFER_DIVERGED,
 };
 
 struct leader_transfer {
     /*
-     * The fields in this group are inputs. The owner of this struct sets them once and zeroes all
-     * other fields. The pointers are borrowed.
+     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
+     * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
     const struct disk_pressure *disk;
 
-    /* The owner updates these inputs from STATE_STATUS. */
+    /*
+     * The Raft node updates the next three fields from storaged's STATE_STATUS message. They show
+     * whether this node's state has diverged, and list the members that have diverged.
+     */
     bool is_quarantined;
     size_t diverged_count;
     node_id diverged[MS_STATUS_MEMBERS_MAX];
@@ -48,12 +56,16 @@ struct leader_transfer {
     struct ms_instant full_since;
     node_id transferee; /* Member chosen to become leader, or 0 if none is chosen yet. */
     struct ms_instant requested_at; /* Time of the last request to the transferee. */
-    uint32_t attempts;              /* Consecutive requests to the same transferee. */
+    /* Number of consecutive requests to the same member to take over leadership. */
+    uint32_t attempts;
     /* Last term in which leader_transfer_before_removal tried to transfer leadership. */
     raft_term removal_term;
 };
 
-/* Starts, continues or cancels a transfer, depending on the node's state. Call it on every tick. */
+/*
+ * Starts, continues or cancels a leadership transfer, depending on the node's state. Call this
+ * function on every tick.
+ */
 void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, bool disk_stalled,
                           struct ms_instant now);
 
@@ -77,8 +89,8 @@ bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
  * Returns true if the local disk is full and a recent attempt to transfer leadership found no
- * member with more space. A false result means that another member might still become leader, so
- * retrying a proposal could succeed.
+ * member with more space. If the result is false, another member might still become leader, so a
+ * retried proposal could succeed.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

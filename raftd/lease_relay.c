@@ -1,5 +1,6 @@
 /*
- * Both peer control messages consist of five little-endian numbers. Every value is valid.
+ * The PEERS_CONTROL_LEASE_QUERY and PEERS_CONTROL_LEASE_TIME messages both consist of five
+ * little-endian numbers. Every value is valid.
  *
  *   offset  size  field of struct ms_lease_time
  *     0      8    request.client_id

@@ -1,6 +1,6 @@
 /*
- * Lease relay: carries a follower's query for the remaining time of a lease to the leader, whose
- * timers decide when leases expire, and carries the response back.
+ * Lease relay: lets a follower ask the leader for the remaining time of a lease. Only the leader's
+ * timers decide when leases expire.
  *
  *   apid -> raftd -> leader's raftd -> leader's storaged, and back along the same path
  *
@@ -18,7 +18,10 @@
 /* Handles LEASE_ASK from an apid or LEASE_MEASURED from storaged. */
 void lease_relay_handle_ipc(struct raftd_node *node, const struct ms_ipc_message *message);
 
-/* Handles a query or a response from a peer. Returns MS_EPROTO if its size is wrong. */
+/*
+ * Handles a peer's query for the remaining time of a lease, or the response to such a query.
+ * Returns MS_EPROTO if the message has the wrong size.
+ */
 int lease_relay_handle_control(struct raftd_node *node, node_id from, enum peers_control kind,
                                const uint8_t *data, size_t len_bytes);
 

@@ -39,7 +39,7 @@ static bool is_established(void *ctx)
 
     /*
      * Check that the recorded leader belongs to the current term. After an election, lead_since
-     * refers to the previous leader until the first Ready is processed.
+     * still describes the previous leader until the node processes the core's next Ready.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&
@@ -95,8 +95,8 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (removes_own_vote(node, change) &&
         leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
         /*
-         * This node first transfers its leadership. The request to remove or demote this node is
-         * then retried with the next leader.
+         * Drop the proposal, because this node transfers its leadership first. The request to
+         * remove or demote this node is then retried with the next leader.
          */
         return MS_EDROPPED;
     }

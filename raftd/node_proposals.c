@@ -1,9 +1,9 @@
 /*
- * Decides which commands of the local workers are proposed.
+ * Decides which commands from the local apids and storaged are proposed to Raft.
  *
- * A committed command that the state machine does not understand would stop every member. Each
- * command is therefore checked after it has been copied out of the ring, where its sender can no
- * longer change it.
+ * A committed command that the state machine does not understand would stop every member, so each
+ * command is validated first. The command is copied out of the shared IPC ring before validation,
+ * so that its sender can no longer change it.
  */
 #include <string.h>
 
@@ -13,8 +13,8 @@
 #include "raftd/node_private.h"
 
 /*
- * Proposes a command that no client waits for. Dropping such a command is safe, because its sender
- * repeats it for as long as it is needed.
+ * Proposes a command that metastore generated itself and that no client is waiting for. Dropping
+ * such a command is safe, because its sender repeats the command for as long as it is needed.
  */
 static void propose_internal(struct raftd_node *node, const uint8_t *command, size_t len_bytes)
 {
@@ -43,11 +43,14 @@ int raftd_node_handle_internal_proposal(struct raftd_node *node,
     }
     command = proposals_stage(&node->proposals, message->payload, message->payload_bytes);
     if (command == NULL) {
-        return MS_OK; /* storaged repeats the command. */
+        return MS_OK; /* Drop the command. storaged sends it again later. */
     }
     rc = cluster_version_check_command(&node->version, command, message->payload_bytes, node->now);
     memcpy(&proposal, message->body, sizeof(proposal));
-    /* A diverged state must not decide which leases expire or which history is compacted. */
+    /*
+     * A member whose state has diverged must not propose lease expirations or history compactions,
+     * because they would be based on the wrong state.
+     */
     if (rc == MS_OK && (proposal.from_any_member != 0 ||
                         ((node->basic.state == RAFT_STATE_LEADER || proposal.may_forward != 0) &&
                          !node->transfer.is_quarantined))) {
@@ -68,7 +71,10 @@ void raftd_node_raise_version(struct raftd_node *node)
     }
 }
 
-/* Adds an apid's command to the batch. Returns false and sets *reason if it is not accepted. */
+/*
+ * Adds an apid's command to the next batch of proposals. If the command is rejected, returns false
+ * and sets *reason.
+ */
 static bool add_to_batch(struct raftd_node *node, struct api_client_ref from,
                          const struct ms_propose *propose, const struct ms_ipc_message *message,
                          enum ms_reject_reason *reason)

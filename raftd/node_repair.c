@@ -2,9 +2,9 @@
  * Fetches a snapshot for a member whose state has diverged (storaged/recovery/quarantine.h).
  *
  * The member asks the leader, which responds with an ordinary snapshot transfer. The member's log
- * usually covers the snapshot already, so the core ignores the MsgSnap and the log is untouched.
- * storaged keeps the file and rebuilds its state from it. A request is the lowest acceptable
- * snapshot index, as 8 bytes, little-endian.
+ * usually contains the snapshot's entries already, so the core ignores the MsgSnap and leaves the
+ * log unchanged. storaged keeps the snapshot file and rebuilds its state from that file. The
+ * request message contains the lowest acceptable snapshot index, as 8 little-endian bytes.
  */
 #include <string.h>
 
@@ -14,7 +14,10 @@
 
 #define REQUEST_BYTES 8
 
-/* Election timeouts between the end of a transfer and the next request. */
+/*
+ * Number of election timeouts between the end of a snapshot transfer and the next request for a
+ * snapshot.
+ */
 #define RETRY_TIMEOUTS 2
 
 int raftd_node_handle_state_status(struct raftd_node *node, const struct ms_ipc_message *message)
@@ -85,7 +88,10 @@ int raftd_node_handle_repair_request(struct raftd_node *node, node_id from, cons
     if (index < node->log_first_index) {
         index = node->log_first_index - 1;
     }
-    /* Until the snapshot is open, the member keeps asking. A suspect storaged rejects it. */
+    /*
+     * Send nothing until storaged has opened a snapshot. The member repeats its request in the
+     * meantime. storaged does not provide a snapshot if its own state might have diverged.
+     */
     if (snapshot_exchange_newest(node->snapshots, index + 1, &message.snapshot) == MS_OK) {
         message.term = basic.term;
         raftd_node_send_message(node, &message);

@@ -138,8 +138,8 @@ static raft_index known_commit(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the previous raftd process recorded on the status page that this node was
- * removed.
+ * Returns true if the status page shows that this node was removed from the cluster. The previous
+ * raftd process wrote that page.
  */
 static bool was_removed(const struct raftd_node *node)
 {
@@ -192,10 +192,10 @@ static void resume(struct raftd_node *node)
                                                   .commit = known_commit(node)};
     if (node->initial_hard.term < state->last_term) {
         /*
-         * The last entry has a higher term than the hard state. Power must have failed after a
-         * leader's entries were written but before the following hard state was written. This node
-         * cast no vote in the higher term, because a vote would have been written before the
-         * entries.
+         * The last entry has a higher term than the hard state. The power must have failed after a
+         * leader's entries were written but before the new hard state was. Adopt the entry's term.
+         * This node cannot have voted in that term, because its vote would have been written before
+         * the entries.
          */
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;

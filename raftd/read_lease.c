@@ -19,9 +19,9 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
     memset(lease, 0, sizeof(*lease));
     lease->requester_id = requester_id;
     /*
-     * The lease guarantee is the election timeout minus one tick, because the first tick may
-     * immediately follow the leader's heartbeat. One more millisecond is subtracted for timer
-     * resolution.
+     * This node promises not to vote for another node for the election timeout minus one tick. One
+     * tick is subtracted because the first tick can occur right after the leader's heartbeat. One
+     * more millisecond is subtracted for timer resolution.
      */
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }

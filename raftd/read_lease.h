@@ -8,8 +8,8 @@
  * voter does not use lease reads.
  *
  * The lease is 10% shorter than the shortest guarantee, so the lease is safe even if a voter's
- * clock runs 10% faster than the leader's. That is far more than NTP ever slews a clock. The lease
- * starts when the request is sent, so network delay only increases the safety margin.
+ * clock runs 10% faster than the leader's. NTP never changes a clock's rate by nearly that much.
+ * The lease starts when the request is sent, so network delay only increases the safety margin.
  *
  * The guarantee depends on three rules that are enforced elsewhere:
  *   - A voter that restarts with the same options honors any guarantee that it may have given
@@ -81,8 +81,8 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
 
 /*
  * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
- * does not report which voters confirmed a renewal of the leader lease. Every pending renewal
- * therefore extends the lease by no more than the shortest promise.
+ * does not report which voters confirmed a renewal of the leader lease. To be safe, each pending
+ * renewal extends the lease only by the shortest promise from any voter.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

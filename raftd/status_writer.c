@@ -48,13 +48,13 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * Returns the commit index to publish on the status page. The page outlives this process. After
- * both raftd and storaged restart, the index on the page serves as the commit index of the log on
- * disk.
+ * Returns the commit index to publish on the status page. The page outlives this process. If both
+ * raftd and storaged restart, all entries in the log on disk up to this index are treated as
+ * committed.
  *
- * A follower's log on disk can still end in entries from an older term that the leader has
- * replaced. Those entries must not count as committed, so a follower publishes only an index that
- * is durable locally. A leader needs no such limit, because it never overwrites its own entries.
+ * A follower's log on disk can still end in old entries that the leader has since replaced. Those
+ * entries must not be treated as committed, so a follower publishes only an index that is durable
+ * locally. A leader needs no such limit, because it never overwrites its own entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -70,8 +70,8 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
 }
 
 /*
- * Records when the current term's leader became known. A term has only one leader, so the time
- * stays valid for the whole term, even across a raftd restart.
+ * Records the time at which the current term's leader became known. A term has only one leader, so
+ * the time stays valid for the whole term, even across a raftd restart.
  */
 static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
 {
@@ -116,11 +116,11 @@ void status_writer_update(struct status_writer *status_writer,
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
-     * A sole voter serves reads without a ReadIndex request, under two conditions. First, an entry
-     * from its current term must be committed. Until then, writes acknowledged before a restart may
-     * be above the node's commit index. Second, the state machine must have applied the latest
-     * membership change. Until then, a former member may have acknowledged writes that are not yet
-     * applied here.
+     * A sole voter serves reads without a ReadIndex request, but only if two conditions hold.
+     * First, an entry from its current term must be committed. Until then, its commit index might
+     * not cover writes that were acknowledged before a restart. Second, the state machine must have
+     * applied the latest membership change. Until then, this node might not have applied writes
+     * that a former member acknowledged.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

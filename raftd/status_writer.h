@@ -36,10 +36,14 @@ struct status_writer_inputs {
     bool removed;
     uint32_t cluster_version;
     uint32_t max_cluster_version;
-    bool lags_without_space;            /* See ms_raft_status. */
-    raft_index cluster_commit;          /* See ms_raft_status. */
-    raft_index catch_up_index;          /* See ms_raft_status. */
-    struct ms_instant leaderless_since; /* Meaningful only while no leader is known. */
+    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    bool lags_without_space;
+    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    raft_index cluster_commit;
+    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    raft_index catch_up_index;
+    /* Time since which no leader has been known. Ignored while there is a leader. */
+    struct ms_instant leaderless_since;
     struct ms_instant lease_end; /* Expiry time of the leader lease, or 0 if there is none. */
 };
 

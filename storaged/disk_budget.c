@@ -39,7 +39,10 @@ static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share,
     return MAX(bytes / share, bytes_min);
 }
 
-/* Returns the growth of the keys and their retained history since startup, modulo 2^64. */
+/*
+ * Returns how many bytes the keys and their uncompacted history have grown by since startup, modulo
+ * 2^64.
+ */
 static uint64_t kept_bytes(const struct disk_budget *budget)
 {
     const struct history_size *history_size = applier_history_size(budget->options.applier);
@@ -50,9 +53,9 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes, which is the engine's peak size not counting compacted history. RocksDB's
- * automatic compactions reclaim some compacted history by themselves, so only the engine's growth
- * beyond needed_bytes counts as reclaimable.
+ * Updates needed_bytes, the engine's peak size without compacted history. Only the engine's size
+ * beyond needed_bytes counts as reclaimable. The size of the compacted history would be an
+ * overestimate, because RocksDB's automatic compactions already reclaim some of it.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -71,8 +74,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable disk space is at least `times` multiplied by the threshold for a
- * manual compaction.
+ * Returns true if the reclaimable disk space has reached the given multiple of the threshold that
+ * triggers a manual RocksDB compaction.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -92,14 +95,20 @@ static bool is_much_larger(uint64_t old_bytes, uint64_t new_bytes)
     return old_bytes > new_bytes * DISK_BUDGET_SHRUNK_FACTOR + DISK_BUDGET_CATCH_UP_BYTES;
 }
 
-/* Returns the bytes applied since startup minus the history dropped since startup, modulo 2^64. */
+/*
+ * Returns the net growth of the state since startup, modulo 2^64. That is the bytes applied minus
+ * the bytes removed by history compaction.
+ */
 static uint64_t net_growth_bytes(const struct disk_budget *budget)
 {
     return applier_bytes(budget->options.applier) -
            applier_history_size(budget->options.applier)->dropped_bytes;
 }
 
-/* Returns how far the state has shrunk from its peak since the last manual compaction. */
+/*
+ * Returns the number of bytes by which the state is now smaller than its peak size. The peak is
+ * measured since the last manual RocksDB compaction.
+ */
 static uint64_t shrunk_bytes(const struct disk_budget *budget)
 {
     const int64_t lost = (int64_t)(budget->net_growth_peak - net_growth_bytes(budget));
@@ -119,9 +128,10 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 }
 
 /*
- * Returns the disk space that the log must leave free. While a snapshot is being written, this is
- * the sum of two amounts. The first is the unwritten part of that snapshot. The second is the size
- * of the next snapshot minus the space that the current snapshot will free.
+ * Returns the disk space that the Raft log must leave free for snapshots or for the on-disk engine.
+ * While a snapshot is being written, this is the sum of two amounts. The first is the unwritten
+ * part of that snapshot. The second is the size of the next snapshot minus the space that the
+ * current snapshot will free.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -158,8 +168,8 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * The RocksDB log can only estimate its size, and the estimate is too low while RocksDB is
-         * reclaiming space.
+         * Count at least the bytes applied as log growth. The RocksDB log store can only estimate
+         * its size, and the estimate is too low while RocksDB is reclaiming space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -266,7 +276,10 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
          */
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
-        /* a workload that only adds keys or retained history never stalls */
+        /*
+         * allow more log growth as the keys and their history grow, so that a workload that only
+         * adds data never causes writes to be paused
+         */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
     return bytes >= due * DISK_BUDGET_OVERDUE_FACTOR;
@@ -280,7 +293,10 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
     uint64_t bytes;
 
     if (is_on_disk(budget)) {
-        /* with an on-disk engine, snapshots are written for followers and free no disk space */
+        /*
+         * with an on-disk engine, snapshots are written only on request and free no disk space, so
+         * they are not tracked
+         */
         return;
     }
     measure_log(budget);
@@ -399,8 +415,8 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
     }
     engine_stats(budget->options.engine, &stats);
     /*
-     * RocksDB eventually reclaims overwritten data by itself, so force a compaction only if the
-     * waste is large or free space is low.
+     * RocksDB eventually reclaims overwritten data by itself. Force a compaction only if much space
+     * can be reclaimed or free space is low.
      */
     return has_waste(budget, 1) ||
            stats.used_bytes >
@@ -436,8 +452,9 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 /* ---- history ---- */
 
 /*
- * Returns how much history the disk allows with the memory engine. The disk must hold two snapshots
- * and a log that grows with them, so history gets only a share of what the keys leave free.
+ * Returns how many bytes of MVCC history fit on disk when the memory engine is used. The disk must
+ * hold two snapshots and a Raft log that grows with the snapshot size. History therefore gets only
+ * a fraction of the space that the current keys leave free.
  */
 static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
 {
@@ -476,7 +493,9 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
         excess = sub_saturating(excess, applier_history_size(applier)->dropped_bytes -
                                             budget->dropped_at_finished_compaction);
     }
-    /* Until physical compaction is done, the engine's size includes history that is already gone.
+    /*
+     * Lower the history limit only once the engine has physically removed all compacted history.
+     * Until then, the engine's size still includes that history and overstates the shortage.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
         available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));

@@ -20,10 +20,10 @@
 #include "storaged/snapshot/files.h"
 
 /*
- * A snapshot or flush is due when the log has grown by DISK_BUDGET_LOG_FACTOR times the size of the
- * last snapshot, and by at least DISK_BUDGET_LOG_BYTES. That minimum exists because small log
- * writes consist mostly of padding. On a nearly full disk the threshold drops to half of the
- * available space, but never below DISK_BUDGET_LOG_BYTES_MIN.
+ * A snapshot or flush is due when the Raft log has grown by DISK_BUDGET_LOG_FACTOR times the size
+ * of the last snapshot, and by at least DISK_BUDGET_LOG_BYTES. The minimum keeps small writes,
+ * which consist mostly of padding, from triggering frequent snapshots. On a nearly full disk the
+ * threshold drops to half of the available space, but never below DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
 #define DISK_BUDGET_LOG_BYTES     (UINT64_C(32) << 20)
@@ -35,17 +35,17 @@
 #define DISK_BUDGET_CATCH_UP_SHARE 4
 #define DISK_BUDGET_CATCH_UP_BYTES (UINT64_C(16) << 20)
 /*
- * Default limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the space that the engine may use,
- * but at most DISK_BUDGET_HISTORY_BYTES. Until the node is full, a shortage of space never lowers
- * the limit below DISK_BUDGET_HISTORY_BYTES_MIN.
+ * Default limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the space that the engine is
+ * allowed to use, but at most DISK_BUDGET_HISTORY_BYTES. A shortage of space lowers the limit. The
+ * limit stays at least DISK_BUDGET_HISTORY_BYTES_MIN until the node is completely full.
  */
 #define DISK_BUDGET_HISTORY_SHARE     4
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra disk space reserved for entries that the log still accepts while space is low, because
- * those entries enlarge the next snapshot. They are the proposals in flight and, on a follower, the
- * entries from the leader.
+ * Extra disk space reserved for the next snapshot. The Raft log still accepts some entries after
+ * space has become low, and those entries make the snapshot larger. They are the proposals already
+ * in flight and, on a follower, the entries from the leader.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
@@ -56,14 +56,14 @@
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /*
- * As free space runs low, a manual compaction starts earlier than usual. An early start requires
- * that the disk is full, or that dead history exceeds 1/DISK_BUDGET_COMPACTION_SHARE of the
- * engine's size. Dead history is compacted history that still occupies disk space.
+ * As free space runs low, a manual RocksDB compaction starts earlier than usual. It starts early
+ * only if the disk is full, or if compacted history still occupies more than
+ * 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual compaction is due when dead history is at least this large and also at least as large as
- * the rest of the state. Dead history is compacted history that still occupies disk space.
+ * A manual RocksDB compaction is due when compacted history still occupies at least this much disk
+ * space, and at least as much as the rest of the state.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
@@ -72,8 +72,8 @@
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
- * Number of retries for a manual compaction that leaves the disk full. RocksDB does not report
- * whether a manual compaction failed.
+ * Number of times to retry a manual compaction after which the disk is still full. The compaction
+ * might have failed, and RocksDB does not report such failures.
  */
 #define DISK_BUDGET_COMPACTION_RETRIES 3
 
@@ -87,8 +87,8 @@ struct disk_budget_options {
 };
 
 /*
- * Growth of the log since the last snapshot or flush. A snapshot that is still in progress counts
- * as the last snapshot.
+ * Growth of the Raft log since the last flush, or since the start of the last snapshot, even if
+ * that snapshot is still being written.
  */
 struct disk_budget_log_growth {
     raft_index since;
@@ -96,21 +96,34 @@ struct disk_budget_log_growth {
     uint64_t bytes;          /* log growth in bytes at the last measurement */
     /* Applied index at the last measurement. */
     raft_index measured_at_index;
-    uint64_t measured_at_bytes; /* applier_bytes() at the last measurement */
+    uint64_t measured_at_bytes; /* total bytes applied (applier_bytes()) at the last measurement */
 };
 
-/* A snapshot in progress. It is tracked until the previous snapshot has been deleted. */
+/*
+ * A snapshot that is being written. The disk budget tracks it until it is complete and the previous
+ * snapshot has been deleted.
+ */
 struct disk_budget_pending_snapshot {
     struct snapshot_file file; /* index is 0 if no snapshot is in progress */
     uint64_t bytes;            /* upper bound on the snapshot's size */
     uint64_t freed_bytes;      /* net disk space freed once the snapshot is complete */
-    /* Net growth of the state when the snapshot started. */
+    /*
+     * Value of net_growth_bytes() when the snapshot started: the bytes applied minus the bytes
+     * removed by history compaction.
+     */
     uint64_t net_growth;
-    uint64_t applied_bytes; /* applier_bytes() when the snapshot started */
-    uint64_t log_bytes;     /* log growth when the snapshot started */
-    uint64_t kept_bytes;    /* growth of keys and history when the snapshot started */
-    uint64_t history_bytes; /* history in the snapshot */
-    uint64_t excess_bytes;  /* history in the snapshot that exceeds the history limit */
+    uint64_t applied_bytes; /* total bytes applied (applier_bytes()) when the snapshot started */
+    /*
+     * bytes by which the Raft log had grown since the previous snapshot when this snapshot started
+     */
+    uint64_t log_bytes;
+    /*
+     * bytes by which the keys and their history had grown since startup when the snapshot started
+     */
+    uint64_t kept_bytes;
+    uint64_t history_bytes; /* bytes of MVCC history in the snapshot */
+    /* bytes by which the MVCC history in the snapshot exceeds the history limit */
+    uint64_t excess_bytes;
 };
 
 struct disk_budget {
@@ -118,13 +131,20 @@ struct disk_budget {
     struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
     /* true if the newest snapshot is much smaller than its predecessor */
     bool newest_is_much_smaller;
-    bool newest_content_known;     /* true if the newest snapshot was written by this process */
-    uint64_t net_growth_at_newest; /* net growth of the state when the newest snapshot started */
-    /* applier_bytes() when the newest snapshot started, or at initialization */
+    bool newest_content_known; /* true if the newest snapshot was written by this process */
+    /* value of net_growth_bytes() when the newest snapshot started */
+    uint64_t net_growth_at_newest;
+    /*
+     * total bytes applied (applier_bytes()) when the newest snapshot started, or at initialization
+     */
     uint64_t applied_at_newest;
-    uint64_t kept_at_newest;    /* growth of keys and history when the newest snapshot started */
+    /*
+     * bytes by which the keys and their history had grown since startup when the newest snapshot
+     * started
+     */
+    uint64_t kept_at_newest;
     uint64_t history_in_newest; /* bytes of history in the newest snapshot */
-    /* Bytes of history in the newest snapshot that exceed the history limit. */
+    /* Bytes by which the MVCC history in the newest snapshot exceeds the history limit. */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
     /* Log growth, in bytes, at which a snapshot or flush is due. */
@@ -132,20 +152,28 @@ struct disk_budget {
     /* Memory engine only: free disk space plus the size of the log and the newest snapshot. */
     uint64_t disk_bytes;
     struct disk_budget_pending_snapshot pending;
-    uint64_t reserve_bytes; /* value last passed to log_store_reserve() */
+    /* disk space that the Raft log must leave free, as last passed to log_store_reserve() */
+    uint64_t reserve_bytes;
     /*
      * true if a manual compaction has started since initialization; until then, it is unknown how
      * much disk space compacted history occupies
      */
     bool has_compacted;
-    /* total history dropped when the last manual compaction started */
+    /*
+     * total bytes that history compaction had removed when the last manual RocksDB compaction
+     * started
+     */
     uint64_t dropped_at_compaction;
     uint64_t used_at_compaction;     /* engine size when the last manual compaction started */
     uint64_t expected_reclaim_bytes; /* bytes that the last manual compaction should free */
     unsigned compaction_retries;     /* remaining retries of the last manual compaction */
-    uint64_t net_growth_peak; /* highest net growth of the state since the last manual compaction */
-    bool compacting;          /* true while a manual compaction is running */
-    /* value of dropped_at_compaction for the last completed manual compaction */
+    /* highest value of net_growth_bytes() since the last manual RocksDB compaction */
+    uint64_t net_growth_peak;
+    bool compacting; /* true while a manual compaction is running */
+    /*
+     * total bytes that history compaction had removed when the last completed manual RocksDB
+     * compaction started
+     */
     uint64_t dropped_at_finished_compaction;
     /*
      * peak size of an on-disk engine since the last completed manual compaction, not counting
@@ -171,11 +199,12 @@ void disk_budget_update(struct disk_budget *budget);
 /* Returns true if the log has grown enough that a snapshot or flush is due. */
 bool disk_budget_log_is_long(const struct disk_budget *budget);
 
-/* Returns true if the log has grown so far past its limit that writes must stall. */
+/* Returns true if the Raft log has grown so far past its limit that writes must be paused. */
 bool disk_budget_log_is_overdue(const struct disk_budget *budget);
 
 /*
- * Returns true if an on-disk engine still holds so much compacted history that writes must stall.
+ * Returns true if compacted history occupies so much space in an on-disk engine that writes must be
+ * paused.
  */
 bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 
@@ -186,22 +215,22 @@ bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
- * Returns true if deletes may have made the state much smaller than a snapshot on disk. Such a
- * snapshot is kept, and sent to followers, as long as the log still contains the entries that
- * follow the snapshot.
+ * Returns true if the snapshot on disk is probably much larger than the current state, because data
+ * has since been deleted. Such a snapshot would still be kept and sent to followers as long as the
+ * log contains the entries that follow it.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);
 
 /*
- * Returns the bytes of history dropped since the last manual compaction. In an on-disk engine, this
- * dead history may still occupy disk space.
+ * Returns the bytes that history compaction has removed since the last manual RocksDB compaction.
+ * In an on-disk engine, those bytes might still occupy disk space.
  */
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual compaction is worthwhile. If is_full is true, the compaction is
- * worthwhile as soon as any compacted history occupies disk space.
+ * Returns true if a manual RocksDB compaction is worthwhile. Pass true for is_full if the disk is
+ * full. The compaction is then worthwhile as soon as any compacted history occupies disk space.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 
@@ -209,9 +238,9 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
 void disk_budget_compaction_started(struct disk_budget *budget);
 
 /*
- * Checks whether the last manual compaction freed less than half of the expected space. If so,
- * counts one retry and returns the number of bytes that the compaction was expected to free.
- * Returns 0 if no retry is due.
+ * Decides whether to retry the last manual RocksDB compaction. A retry is due if the compaction
+ * freed less than half of the expected space and retries remain. In that case, uses up one retry
+ * and returns the number of bytes that the compaction was expected to free. Otherwise returns 0.
  */
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget);
 
@@ -240,10 +269,16 @@ void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 
-/* Returns the limit on the size of the history: --history-max-bytes, or its default. */
+/*
+ * Returns the configured limit on the size of the MVCC history: --history-max-bytes, or its
+ * default.
+ */
 uint64_t disk_budget_history_bytes_max(const struct disk_budget *budget);
 
-/* Returns the limit on the size of the history, lowered if the node is nearly out of space. */
+/*
+ * Returns the effective limit on the size of the MVCC history. It is lower than the configured
+ * limit if the node is nearly out of space.
+ */
 uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget);
 
 #endif

@@ -5,7 +5,10 @@
 #include "common/kv/command.h"
 #include "common/log.h"
 
-/* Returns true if a follower's lack of space limits the history to less than bytes_max. */
+/*
+ * Returns true if the MVCC history must be kept smaller than bytes_max because a follower is out of
+ * disk space.
+ */
 static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
 {
     return bytes_max > HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES && compactor->metrics != NULL &&
@@ -56,7 +59,11 @@ static void propose(struct history_compactor *compactor, const struct retention_
         report_forced(compactor, input, decision.revision);
     }
     compactor->proposed_revision = decision.revision;
-    compactor->bytes_at_decision = 0; /* decide again as soon as the proposal is applied */
+    /*
+     * once this compaction is applied, check for the next one without waiting for the usual
+     * interval
+     */
+    compactor->bytes_at_decision = 0;
     compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);
 }
 
@@ -73,7 +80,10 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
     struct retention_decision decision;
     struct ms_raft_status status;
 
-    /* Large values can exceed the limit well within the interval. */
+    /*
+     * Normally check only once per interval. Check sooner if the history has grown quickly, because
+     * large values can push it over its limit within one interval.
+     */
     if (now.ns < compactor->decide_at.ns &&
         input.size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {
         return;

@@ -1,9 +1,10 @@
 /*
- * History compactor: proposes the compactions that storaged/retention.h decides on. It logs and
- * counts each compaction that happens early because space is low.
+ * History compactor: proposes compactions of the MVCC history, following the policy in
+ * storaged/retention.h. It logs and counts each compaction that happens early because space is low.
  *
- * Only the leader compacts expired history. Members can have different disk and memory limits, so
- * any member may propose a compaction when it is short of space.
+ * Only the leader proposes to compact history that is older than the retention period. Members can
+ * have different disk and memory limits, so any member is allowed to propose a compaction when it
+ * is short of space.
  */
 #ifndef METASTORE_STORAGED_HISTORY_COMPACTOR_H
 #define METASTORE_STORAGED_HISTORY_COMPACTOR_H
@@ -13,18 +14,28 @@
 #include "storaged/retention.h"
 
 /*
- * Limit on the history while a follower is out of space. Such a follower has stopped applying, so
- * it cannot ask for a compaction, and it may recover only from a snapshot that is small enough.
+ * Limit on the MVCC history while a follower is out of disk space. Such a follower has stopped
+ * applying entries, so it cannot propose a compaction itself. It might be able to recover only from
+ * a small snapshot, and less history makes snapshots smaller.
  */
 #define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
-/* Time after which a proposal that has not been applied is considered lost. */
+/* Time after which a proposed compaction is considered lost if it has not been applied. */
 #define HISTORY_COMPACTOR_RETRY_MS 500
-/* Minimum interval between compactions of expired history, and between decisions while idle. */
+/*
+ * Minimum interval between compactions of history that is older than the retention period. An idle
+ * node also checks for due compactions at this interval.
+ */
 #define HISTORY_COMPACTOR_INTERVAL_MS 50
-/* Minimum interval between log messages about forced compactions. The metric counts them all. */
+/*
+ * Minimum interval between log messages about compactions that happen early because space is low.
+ * The metric still counts every such compaction.
+ */
 #define HISTORY_COMPACTOR_LOG_MS 60000
 
-/* The owner sets the first five fields, which are borrowed, and zeroes the others. */
+/*
+ * State of the history compactor. The code that creates this struct sets the first five fields,
+ * which are borrowed pointers, and zeroes the others.
+ */
 struct history_compactor {
     const struct ms_config *config;
     const struct ms_status_page *page;
@@ -36,12 +47,13 @@ struct history_compactor {
     struct ms_instant retry_at;
     struct ms_instant decide_at;
     struct ms_instant log_at;
-    uint64_t bytes_at_decision; /* size of the history at the last decision */
+    /* size of the MVCC history at the last check for a due compaction */
+    uint64_t bytes_at_decision;
 };
 
 /*
- * Proposes a history compaction if one is due. Call it after each batch and on each tick. Set
- * is_full if the engine or the log is out of space.
+ * Proposes a history compaction if one is due. Call this function after each applied batch of
+ * entries and on each tick. Pass true for is_full if the engine or the Raft log is out of space.
  */
 void history_compactor_run(struct history_compactor *compactor, bool is_full,
                            struct ms_instant now);

@@ -1,10 +1,13 @@
 /*
- * State checks: begins them, hashes the state, reports the hash and acts on the decision.
+ * State checks detect members whose key-value states differ. This file begins a check, hashes the
+ * local state, reports the hash and acts on the result.
  *
- * When the entry that begins a check is applied, every member opens an engine snapshot and hashes
- * it on a background thread, while later entries are applied. The hashes return through the log,
- * and apply/state_check.h reaches the decision. A member acts only on a hash that this process has
- * computed, so an old decision in a replayed log or a restored backup never starts a repair.
+ * A check begins with a log entry. When a member applies that entry, it opens an engine snapshot
+ * and hashes the snapshot on a background thread. Later entries are applied in the meantime. Each
+ * member reports its hash in another log entry, and apply/state_check.h compares the hashes.
+ *
+ * A member acts on a result only if its running storaged process computed a hash for that check. An
+ * old result in a replayed log or a restored backup therefore never starts a repair.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,10 +22,16 @@
 #include "storaged/engine/state_hash.h"
 #include "storaged/node_private.h"
 
-/* The pause between two checks is at least this many times the CPU time of the slowest hash. */
+/*
+ * The interval between two state checks is at least this many times the CPU time that the slowest
+ * member needed to hash its state.
+ */
 #define PAUSE_FACTOR 50
 
-/* Minimum number of election timeouts that the leader waits for a missing report. */
+/*
+ * If a member has not reported its hash, the leader waits at least this many election timeouts
+ * before it begins the next periodic state check.
+ */
 #define REPORT_TIMEOUTS 10
 
 static const struct state_check *latest_check(const struct store_node *node)
@@ -72,7 +81,10 @@ bool node_check_cancel(struct store_node *node)
     return !check->thread.busy;
 }
 
-/* Called when the engine's last commit ends with the entry that began a check. */
+/*
+ * Starts hashing the state. Called when the log entry that begins a state check has been applied
+ * and committed to the engine, before any later entry is applied.
+ */
 static void on_check_began(void *ctx)
 {
     struct store_node *node = ctx;
@@ -117,7 +129,10 @@ void node_check_collect(struct store_node *node)
     start_next_job(check);
 }
 
-/* An open snapshot pauses physical compaction, so a hash gives way when writers wait for space. */
+/*
+ * Returns true if hashing the state would delay writes that are waiting for space. Hashing keeps an
+ * engine snapshot open, which pauses the physical compaction that would free the space.
+ */
 static bool delays_writes(const struct store_node *node, struct ms_instant now)
 {
     struct engine_stats stats;
@@ -130,7 +145,10 @@ static bool delays_writes(const struct store_node *node, struct ms_instant now)
 
 /* ---- proposals ---- */
 
-/* Proposes a command. Returns the time at which to repeat it, in case it was lost. */
+/*
+ * Proposes a state check command to Raft. Proposals can be lost, so this function returns the time
+ * at which the caller should propose the command again.
+ */
 static struct ms_instant propose(struct store_node *node, const struct ms_check *body,
                                  struct ms_instant now)
 {
@@ -196,7 +214,10 @@ static bool is_periodic_check_due(const struct store_node *node, struct ms_insta
             elapsed_ms >= REPORT_TIMEOUTS * config->election_timeout_ms);
 }
 
-/* Lists the members of the applied configuration. Returns false if it is unavailable. */
+/*
+ * Stores the members of the applied cluster configuration in *out. Returns false if that
+ * configuration is missing or unreadable.
+ */
 static bool list_members(const struct store_node *node, struct ms_check *out)
 {
     uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
@@ -255,7 +276,10 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
     }
     begin.round = 0;
     begin.disputed = false;
-    /* A sole member has no one to compare with. It needs a check only to clear earlier alarms. */
+    /*
+     * The only member of a cluster has no other state to compare with. Such a member runs a check
+     * only to clear the alarms of an earlier check.
+     */
     if (list_members(node, &begin) && (begin.count > 1 || is_quarantined ||
                                        node->check.has_alarms || latest->decision.has_conflict)) {
         const size_t self = ms_check_find(&begin, node->options.config->id);
@@ -332,7 +356,11 @@ static void act_on_decision(struct store_node *node)
             ms_metrics_add(node->options.metrics, MS_METRIC_STATE_CHECKS, 1);
         }
     } else if (decision->agreeing > 1) {
-        /* A sole voter is no majority against its learner, which only gets the alarm. */
+        /*
+         * This member's hash differs from the hash that at least two members agree on, so start a
+         * repair. A single voter that disagrees with its learner does not cause a repair. That
+         * learner only gets a CORRUPT alarm.
+         */
         check->done.is_handled = true;
         ms_log(MS_LOG_ERROR,
                "this member's state differs from the majority's; it stops serving and will be "
@@ -343,7 +371,10 @@ static void act_on_decision(struct store_node *node)
     }
 }
 
-/* Logs and publishes the alarms of the latest check. */
+/*
+ * Updates the metrics for the CORRUPT alarms of the latest state check. Logs a message when the
+ * members disagree without a majority, and when the alarms are cleared.
+ */
 static void publish_alarms(struct store_node *node)
 {
     const struct ms_check *latest = &latest_check(node)->latest;

@@ -1,10 +1,12 @@
 /*
- * Repair of a diverged state, up to the restart that rebuilds it (recovery/quarantine.h).
+ * Repairs a member whose state has diverged from the majority. This file covers the steps before
+ * the restart that rebuilds the state. recovery/quarantine.h lists all steps.
  *
- * A quarantined member keeps its part in Raft, because its log is intact and a quorum may depend on
- * it. It also keeps applying entries, so that raftd can keep accepting them. It writes no snapshots
- * and does not compact its log, so the leader's snapshot is still contiguous with the log when it
- * arrives.
+ * During the repair, the member is in quarantine and serves no clients. The member still takes part
+ * in Raft, because its log is intact and a quorum may depend on its vote. The member also keeps
+ * applying entries, so that raftd can keep accepting new entries. It writes no snapshots and does
+ * not compact its log. The log therefore still continues from the leader's snapshot when that
+ * snapshot arrives.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -34,16 +36,22 @@ static void store_quarantine(struct store_node *node)
     struct ms_err err = {.status = MS_OK};
 
     if (quarantine_store(node->options.config, &node->parts.quarantine, &err) != MS_OK) {
-        /* This process stays in quarantine. After a restart, the next check starts it again. */
+        /*
+         * The quarantine stays in effect for this process. A restart would forget the quarantine,
+         * but the next state check would detect the divergence again.
+         */
         ms_log_err(MS_LOG_ERROR, "cannot record the quarantine", &err);
     }
 }
 
-/* The repair goes on even if the state could not be kept, because the majority has the data. */
+/*
+ * Records that the attempt to save the diverged state for the operator has ended. The repair
+ * continues even if that attempt failed, because the majority has the correct data.
+ */
 static void end_keeping(struct store_node *node)
 {
     if (node->repair.status != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "cannot keep the diverged state", &node->repair.err);
+        ms_log_err(MS_LOG_WARN, "cannot save a copy of the diverged state", &node->repair.err);
     }
     if (node->parts.quarantine.is_active) {
         node->parts.quarantine.is_state_kept = true;
@@ -95,8 +103,9 @@ void node_repair_collect(struct store_node *node)
 /* ---- the leader's snapshot ---- */
 
 /*
- * Requires a snapshot that is newer than every snapshot of this member, so that none of its own
- * files can be mistaken for it. The entry that begins a check lets an idle leader reach that index.
+ * Requires the leader's snapshot to have an index above this member's applied index. None of this
+ * member's own snapshot files can then be mistaken for the leader's snapshot. Also requests a state
+ * check, whose log entry advances even an idle leader to the required index.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -112,7 +121,10 @@ void node_repair_begin(struct store_node *node)
     require_newer_snapshot(node);
 }
 
-/* Records a received snapshot in the quarantine, and ends the process so that it is installed. */
+/*
+ * Records the received snapshot in the quarantine file, and makes this process exit. The next
+ * storaged process rebuilds the state from that snapshot.
+ */
 static int restart_from(struct store_node *node, const struct snapshot_file *file,
                         struct ms_err *err)
 {
@@ -131,7 +143,10 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
         require_newer_snapshot(node);
         return MS_OK;
     }
-    /* This exit code counts as a crash, which makes the apids release the old state. */
+    /*
+     * The supervisor treats this exit code as a crash. After a crash, the apids release the
+     * diverged state.
+     */
     return node_fail(node, MS_EXIT_INTERNAL,
                      ms_err_set(err, MS_ECORRUPT, 0,
                                 "restarting to replace the diverged state with the leader's "
@@ -156,7 +171,10 @@ static bool is_wrong(const struct store_node *node)
             state_check_has_alarm(apply_state_check(node->parts.apply), node->options.config->id));
 }
 
-/* Sends STATE_STATUS on a change, and repeats it for a raftd that may have restarted. */
+/*
+ * Sends STATE_STATUS to raftd when the status changes. While any member has diverged, the message
+ * is also repeated periodically, because raftd may have restarted and lost the status.
+ */
 static void notify_raftd(struct store_node *node, raft_index wanted_index, struct ms_instant now)
 {
     const struct state_check *check = apply_state_check(node->parts.apply);
@@ -211,7 +229,10 @@ int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_er
 
     enforce(node);
     if (!quarantine->is_active || repair->thread.busy) {
-        /* There is no step to take. */
+        /*
+         * Nothing to do: either no repair is in progress, or the diverged state is still being
+         * saved.
+         */
     } else if (!quarantine->is_state_kept) {
         start_keeping(node);
     } else if (node_check_owes_alarm(node)) {

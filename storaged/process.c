@@ -83,7 +83,10 @@ static void on_busy(uv_idle_t *handle)
 
 static void on_wake(uv_poll_t *handle, int status, int events)
 {
-    (void)status; /* descriptor errors are detected when the descriptors are used */
+    /*
+     * the poll status is ignored, because a descriptor error shows up when the descriptor is used
+     */
+    (void)status;
     (void)events;
     run_node(handle->data);
 }
@@ -92,7 +95,11 @@ static void on_control(uv_poll_t *handle, int status, int events)
 {
     struct process *process = handle->data;
 
-    (void)status; /* ms_worker_dispatch() detects a failed channel and exits */
+    /*
+     * the poll status is ignored, because ms_worker_dispatch() detects a failed control socket and
+     * exits
+     */
+    (void)status;
     (void)events;
     ms_worker_dispatch(process->worker);
     run_node(process);
@@ -204,7 +211,7 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_NO_SPACE;
     case MS_EIO:
         return previous_end == MS_END_NONE ? MS_EXIT_CANNOT_RUN : MS_EXIT_DISK;
-    default: /* other errors may be transient */
+    default: /* any other error may be temporary, so a restart can help */
         return MS_EXIT_INTERNAL;
     }
 }

@@ -13,7 +13,10 @@ static int measure_lease(const struct raft_requests *requests, const struct ms_l
     struct ms_lease_time time = *query;
 
     if (requests->measure_lease != NULL && requests->measure_lease(requests->measure_ctx, &time)) {
-        /* If the response does not fit in the ring, the query is repeated. */
+        /*
+         * Ignore a full IPC ring. Responses to lease queries are best effort, and a query that gets
+         * no response is sent again.
+         */
         (void)ms_link_send(link, MS_IPC_LEASE_MEASURED, &time);
     }
     return MS_OK;

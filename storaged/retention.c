@@ -22,7 +22,10 @@ static void add_sample(struct retention *retention, const struct retention_input
             return;
         }
     }
-    /* The ring fills up only after the period was raised. Losing a sample only keeps more. */
+    /*
+     * If the ring buffer is full, overwrite the newest sample. That happens only after the
+     * retention period was increased. Losing a sample is safe, because history is then kept longer.
+     */
     if (retention->count < RETENTION_SAMPLES) {
         retention->count++;
     }
@@ -37,7 +40,10 @@ static bool has_aged(struct retention *retention, size_t position,
            ms_clock_elapsed_ms(sample_at(retention, position)->at, input->now) >= period_ms(input);
 }
 
-/* Returns a revision that the store had reached a retention period ago, or 0 if none is known. */
+/*
+ * Returns the newest sampled revision that is at least one retention period old, or 0 if there is
+ * no such sample.
+ */
 static uint64_t aged_revision(struct retention *retention, const struct retention_input *input)
 {
     while (has_aged(retention, 1, input)) {
@@ -47,12 +53,18 @@ static uint64_t aged_revision(struct retention *retention, const struct retentio
     return has_aged(retention, 0, input) ? sample_at(retention, 0)->revision : 0;
 }
 
-/* Returns the revision to which a lack of space requires a compaction, or 0. */
+/*
+ * Returns the revision up to which history must be compacted to free space. Returns 0 if no such
+ * compaction is needed.
+ */
 static uint64_t forced_revision(const struct retention_input *input)
 {
     uint64_t required;
 
-    /* Every member loses its history, so a follower asks for that only if it gains something. */
+    /*
+     * When the store is full, compact all history. A compaction affects every member, so a follower
+     * requests it only if that would free a significant amount of space.
+     */
     if (input->is_full &&
         (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {
         return input->revision;
@@ -83,7 +95,10 @@ struct retention_decision retention_decide(struct retention *retention,
         return (struct retention_decision){.revision = MAX(forced, expired),
                                            .is_forced = forced > expired};
     }
-    /* Each compaction is a log entry, so wait until it removes a worthwhile number of revisions. */
+    /*
+     * Each compaction costs a log entry, so wait until enough revisions have expired to justify
+     * that cost.
+     */
     if (input->is_leader && expired > input->compact_revision + revisions / 10 + 1) {
         return (struct retention_decision){.revision = expired};
     }

@@ -1,13 +1,14 @@
 /*
- * History retention: decides when history is compacted automatically, and how far.
+ * History retention: decides when history is compacted automatically, and up to which revision.
  *
- * A revision is normally kept until it is older than --history-retention, is not among the last
- * --history revisions, and is not held by a reader on any member. Only a lack of space overrides
- * these rules. A forced compaction then removes extra history so that the next one is not due at
- * once, but it overtakes a reader only as far as it must.
+ * A revision is normally compacted only if three conditions hold: it is older than
+ * --history-retention, it is not among the last --history revisions, and no reader on any member
+ * still needs it. Only a lack of space overrides these conditions. Such a forced compaction removes
+ * more history than necessary, so that the next compaction is not due immediately. That extra
+ * removal never includes revisions that a reader still needs.
  *
- * This module performs no I/O and reads no clock. The ages of revisions are not stored, so a new
- * storaged counts the age of all existing history from its own start.
+ * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk.
+ * After a restart, storaged treats all existing history as if it had just been written.
  */
 #ifndef METASTORE_STORAGED_RETENTION_H
 #define METASTORE_STORAGED_RETENTION_H
@@ -20,11 +21,20 @@
 #include "common/config/config.h"
 #include "storaged/apply/history_size.h"
 
-/* Lower limit on the retention period. It gives a new reader's hold time to reach the leader. */
+/*
+ * Lower limit on the retention period. When a new reader needs an old revision, this period gives
+ * its member time to tell the leader before that revision is compacted.
+ */
 #define RETENTION_MIN_MS 500
-/* Capacity for samples of the revision. Half of them span one retention period. */
+/*
+ * Capacity of the ring buffer of revision samples. Samples are spaced so that one retention period
+ * fills at most half of the buffer.
+ */
 #define RETENTION_SAMPLES 512
-/* A follower that is out of space has all history compacted only if there is at least this much. */
+/*
+ * A follower that is out of space requests compaction of all history only if the history takes at
+ * least this many bytes.
+ */
 #define RETENTION_FOLLOWER_BYTES_MIN (UINT64_C(1) << 20)
 
 /* The store had reached `revision` at the time `at`. */
@@ -33,14 +43,17 @@ struct retention_sample {
     uint64_t revision;
 };
 
-/* A ring of samples, oldest first. A zeroed struct is empty. */
+/*
+ * Samples of the store's revision over time, in a ring buffer with the oldest sample first. A
+ * zeroed struct has no samples.
+ */
 struct retention {
     struct retention_sample samples[RETENTION_SAMPLES];
     size_t first;
     size_t count;
 };
 
-/* The state that a decision is based on. The pointers are borrowed. */
+/* The inputs of retention_decide(). The pointers are borrowed. */
 struct retention_input {
     const struct ms_config *config;
     const struct history_size *size;
@@ -48,19 +61,20 @@ struct retention_input {
     uint64_t revision;
     uint64_t compact_revision;
     uint64_t hold;      /* oldest revision that a reader needs, or UINT64_MAX if there is none */
-    uint64_t bytes_max; /* space that history may use */
-    bool is_full;       /* the engine or the log is out of space */
+    uint64_t bytes_max; /* maximum number of bytes that the history is allowed to use */
+    bool is_full;       /* true if the engine or the Raft log is out of space */
     bool is_leader;
 };
 
 struct retention_decision {
     uint64_t revision; /* revision to compact to; 0 if no compaction is due */
-    bool is_forced;    /* a lack of space removes history that would otherwise be kept */
+    /* true if a lack of space forces the removal of history that would otherwise be kept */
+    bool is_forced;
 };
 
 /*
- * Records the age of the current revision and returns the compaction that is due. Call it after
- * each batch and on each tick.
+ * Records the time at which the store had its current revision, and returns the compaction that is
+ * due, if any. Call this after each batch of applied entries and on each tick.
  */
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input);

@@ -4,7 +4,8 @@
  * Writes stall while the checkpointer reports that snapshots, flushes or compactions have fallen
  * too far behind. Writes also stall when the disk fills up while existing data is being
  * overwritten, because compaction usually frees space soon. A stall for a full disk lasts at most
- * half the request timeout, so that clients still receive the rejection in time.
+ * half the request timeout, so that a client still receives a rejection before its request times
+ * out.
  */
 #include "common/config/memory_budget.h"
 #include "common/log.h"
@@ -13,8 +14,9 @@
 #include "storaged/node_private.h"
 
 /*
- * A full disk stalls writes, instead of rejecting them, only if at least this many bytes were
- * overwritten or deleted since writes were last rejected.
+ * When the disk is full, writes are stalled rather than rejected only if compaction is likely to
+ * free space. That requires at least this many bytes to have been overwritten or deleted since
+ * writes were last rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -79,8 +81,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if writes should stall instead of being rejected when the disk is full. The result
- * also matters while the disk still has space, because the disk could fill up before the next call.
+ * Returns true if a full disk should stall writes rather than reject them. The decision is made
+ * even while the disk has space, because the disk could fill up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

@@ -1,9 +1,9 @@
 /*
  * Receives and handles the messages that workers send on their control sockets.
  *
- * The supervisor does not trust workers. A worker is replaced if it sends a message that is invalid
- * for its role or state. A worker is also replaced if it reports a fault in a worker to which it
- * has no IPC link.
+ * The supervisor does not trust workers. It kills and restarts a worker that sends a message that
+ * is invalid for the worker's role or state. It does the same if a worker blames another worker
+ * with which it shares no IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -41,8 +41,8 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     case WORKER_STARTING:
         break;
     /*
-     * This state is valid here, because STOP may have been sent while the worker was still
-     * starting.
+     * A stopping worker is allowed to send READY, because STOP may have been sent while the worker
+     * was still starting.
      */
     case WORKER_STOPPING:
         return;
@@ -255,9 +255,9 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * If a worker dies before reading all its messages, the kernel resets the connection.
-             * The reset is reported only once, and the worker's final messages follow it, so keep
-             * reading.
+             * Keep reading after a connection reset. The kernel resets the connection if a worker
+             * dies with unread messages. The reset is reported only once, and the worker's final
+             * messages can still be read afterward.
              */
             reset_seen = true;
             continue;

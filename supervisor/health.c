@@ -14,10 +14,10 @@ static bool is_pinged(const struct worker *worker)
 }
 
 /*
- * Replaces a starting or stopping worker that has been suspended for longer than the liveness
- * deadline. SIGSTOP is one way to suspend a worker. Starting and stopping workers are not pinged
- * and have long deadlines, because loading or flushing data can be slow. This check therefore reads
- * the process state from /proc.
+ * Kills a starting or stopping worker that has been suspended, for example by SIGSTOP, for longer
+ * than the liveness deadline. The process state is read from /proc. Nothing else would detect the
+ * suspension soon, because such workers are not pinged and have long deadlines for loading or
+ * flushing data.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {

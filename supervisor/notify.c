@@ -72,7 +72,10 @@ int notify_reloading(struct ms_err *err)
 {
     char state[96];
 
-    /* The timestamp lets systemd distinguish this reload from an earlier READY=1 notification. */
+    /*
+     * The timestamp lets systemd verify that this notification belongs to the reload that it
+     * requested, not to an earlier reload.
+     */
     (void)snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%" PRIu64,
                    ms_clock_monotonic_us());
     return send_state(state, REQUIRED, err);

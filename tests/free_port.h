@@ -1,10 +1,10 @@
 /*
  * Reserves a TCP port on 127.0.0.1 for a test until the test's process exits.
  *
- * The kernel can reuse an ephemeral port for another test or an outgoing connection, either before
- * the node binds it or while the node is down. Ports are therefore chosen below the ephemeral
- * range. A test reserves a port by binding an abstract Unix socket name, which the kernel releases
- * when the process exits.
+ * An ephemeral port would not be safe. Whenever the node is not bound to that port, the kernel
+ * could give the port to another test or an outgoing connection. Ports are therefore chosen below
+ * the ephemeral range. A test reserves a port by binding an abstract Unix socket name, which the
+ * kernel releases when the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H
@@ -51,8 +51,8 @@ static inline bool free_port_claim(uint16_t port)
 }
 
 /*
- * Returns true if the port can be bound now. Lingering old connections are ignored, because nodes
- * also use SO_REUSEADDR.
+ * Returns true if the port can be bound now. The check uses SO_REUSEADDR as the nodes do, so old
+ * connections that linger on the port do not count.
  */
 static inline bool free_port_is_unused(uint16_t port)
 {

@@ -16,9 +16,9 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
                "the placeholder must be as long as the version hash");
 
 /*
- * Content-Security-Policy of the console, which displays untrusted keys and values. The header
- * requires Trusted Types, but forbids scripts to create them. The browser therefore never turns a
- * string into markup or code, even if a console script tries to do so.
+ * Content-Security-Policy of the console, which displays untrusted keys and values. Under this
+ * policy, the browser accepts markup and code only as Trusted Types, which scripts are forbidden to
+ * create. Even a faulty console script therefore cannot turn a string into markup or code.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

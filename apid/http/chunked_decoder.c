@@ -39,8 +39,8 @@ static enum state expect(char byte, char expected, enum state next)
 }
 
 /*
- * Skips one byte of a line whose content is ignored, and returns the next decoder state. The next
- * state is the `end` argument after a CR, or the `same` argument after any other valid byte.
+ * Skips one byte of a line whose content is ignored. Returns the next decoder state: the `end`
+ * argument if the byte is a CR, or the `same` argument for any other valid byte.
  */
 static enum state skip(char byte, enum state same, enum state end)
 {

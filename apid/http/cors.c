@@ -22,8 +22,9 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 }
 
 /*
- * Returns true if the origin's host equals the request's host, as it does for the web console. A
- * proxy may rewrite the host, so the browser's own decision, which scripts cannot set, also counts.
+ * Returns true for a same-origin request, such as one from the web console. Normally the Origin
+ * header then names the request's host. Because a proxy can rewrite the host, this function also
+ * accepts "Sec-Fetch-Site: same-origin", which only the browser itself can set.
  */
 static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
 {

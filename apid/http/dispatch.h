@@ -22,8 +22,8 @@ void http_queue_on_sent(struct http_exchange *exchange);
 void http_run_on_sent(struct http_server *server);
 
 /*
- * Checks whether a streaming response has been stalled for options.stall_timeout_ms. If so, drops
- * the response's queued chunks, calls on_stalled and returns true.
+ * If a streaming response has been stalled for options.stall_timeout_ms, drops the response's
+ * queued chunks, calls on_stalled and returns true. Otherwise returns false.
  */
 bool http_end_stalled(struct http_exchange *exchange, uint64_t stalled_ms);
 

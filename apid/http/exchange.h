@@ -51,15 +51,15 @@ void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_g
 
 /*
  * Returns true if a response body of body_bytes fits within the limit on unsent responses. Small
- * responses always fit. If the body does not fit, the server also closes connections that hold much
- * unsent data and are not reading.
+ * responses always fit. If the body does not fit, this function frees memory by disconnecting
+ * clients that have stopped reading and have a large backlog.
  */
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
 /*
- * Returns true if more_bytes of streaming output can be queued. Streams may queue data only while
- * all unsent responses stay within half of their size limit. The other half is reserved for
- * ordinary responses, which cannot wait as streams can.
+ * Returns true if more_bytes of streaming output can be queued. Streams can queue data only until
+ * unsent responses reach half of the memory limit for responses. The other half is reserved for
+ * ordinary responses, which cannot be postponed.
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
@@ -71,10 +71,10 @@ void http_respond(struct http_exchange *exchange, const struct response *respons
 /* Callbacks of a streaming call. `memory` is the pointer that http_stream() returned. */
 struct http_stream_events {
     /*
-     * Called when more of the request body, or its end, has arrived. Used only if input->is_partial
-     * is set. `body` holds all bytes that have not been consumed yet. Returns the number of bytes
-     * consumed; the remainder is passed again with the next data. The request fails if the
-     * unconsumed bytes exceed the body size limit.
+     * Called when more of the request body has arrived, and at the end of the body. Used only if
+     * the body is streamed (input->is_partial is true). `body` holds all unconsumed bytes. The
+     * callback returns the number of bytes that it consumed, and receives the remainder again with
+     * the next data. The request fails if the unconsumed bytes exceed the body size limit.
      */
     size_t (*on_body)(void *memory, const uint8_t *body, size_t len_bytes, bool is_last);
     /* Called when all queued response data has been passed on for transmission. May be NULL. */
@@ -98,8 +98,9 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * The part of a connection's streams and memory, in eighths, that may be in use when a long-lived
- * call starts. The remainder is reserved for more urgent calls.
+ * Admission thresholds for long-lived calls, in eighths of a connection's limits on streams and
+ * memory. A new call is admitted only while usage is below its threshold. The capacity above the
+ * threshold is reserved for more urgent calls.
  */
 enum http_stream_share {
     HTTP_SHARE_WAITING = 6, /* Watches, locks and other calls that wait for events. */
@@ -107,21 +108,22 @@ enum http_stream_share {
 };
 
 /*
- * Admits a long-lived call, and gives its client more time to read. Call it once, after
- * http_stream(). Returns false if the call would exceed `share`. The caller must then reject it.
+ * Admits a long-lived call, and extends the connection's send timeout. Call this function once,
+ * after http_stream(). Returns false if the connection's usage of streams or memory has reached the
+ * threshold `share`. The caller must then reject the call.
  */
 bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
 
 /*
- * Returns true if the request appears to come from a reverse proxy. A proxy ends a response that is
- * idle for too long.
+ * Returns true if the request appears to come from a reverse proxy. This matters because proxies
+ * end responses that are idle for too long.
  */
 bool http_is_proxied(struct http_exchange *exchange);
 
 /*
- * Reports how many request bytes the caller still buffers after its on_body callback has consumed
- * them. These bytes count toward the limit on request bodies. The stream's HTTP/2 flow control
- * window is not replenished until the count returns to 0.
+ * Tells the HTTP layer how many request bytes the caller still holds in its own buffers, after
+ * consuming them in on_body. These bytes count toward the limit on request bodies. The stream's
+ * HTTP/2 flow control window is not replenished until the count returns to 0.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 

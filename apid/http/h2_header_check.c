@@ -11,7 +11,7 @@
 /* Maximum number of digits in Content-Length, which keeps the value below 2^63. */
 #define LENGTH_DIGITS_MAX 18
 
-/* Headers that may appear at most once in a request. */
+/* Flag bits for the headers that are allowed at most once in a request. */
 #define METHOD    1u
 #define SCHEME    2u
 #define PATH      4u

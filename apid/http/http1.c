@@ -33,15 +33,15 @@
 #define READ_AHEAD_BYTES_MAX 65536
 
 /*
- * Margin above the body size limit. Within this margin, libh2o reads the whole request body and the
- * API front end rejects the request. Beyond the margin, libh2o responds with 413 and closes the
- * connection.
+ * Margin above the body size limit. If a body exceeds the limit by no more than this margin, libh2o
+ * reads the whole body and the API front end rejects the request. For a larger body, libh2o
+ * responds with 413 and closes the connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
 /*
- * The address of this generator identifies responses from apid. libh2o's own responses use a
- * different generator.
+ * apid uses this libh2o response generator for its responses. Its address distinguishes them from
+ * the responses that libh2o itself creates.
  */
 static h2o_generator_t apid_generator;
 
@@ -69,8 +69,8 @@ struct http1_exchange {
     struct http_exchange base;
     h2o_req_t *request;
     /*
-     * libh2o's original input buffer, which holds the current request while further input is read
-     * into a separate buffer. NULL if no separate buffer is in use.
+     * libh2o's original input buffer, which holds the current request. Set only while further input
+     * is being read into a separate buffer; otherwise NULL.
      */
     h2o_buffer_t *request_buffer;
     h2o_generator_t generator;
@@ -134,8 +134,8 @@ static void on_request_ends(void *memory)
 }
 
 /*
- * Links a request to its connection, and arranges for cleanup when the request ends. Neither step
- * is needed for a request that gets its complete response immediately.
+ * Links a request to its connection, and arranges for cleanup when the request ends. A request that
+ * gets its complete response immediately does not need this function.
  */
 static void track(struct http1_exchange *exchange)
 {
@@ -161,8 +161,8 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
     track(exchange);
     if (socket->input->size > exchange->request->entity.len + READ_AHEAD_BYTES_MAX) {
         /*
-         * Do not read more input now. Reading ahead during every pipelined request would grow the
-         * input buffer without bound.
+         * Enough input is already buffered, so do not read ahead. Otherwise a client that pipelines
+         * requests could grow the input buffer without bound.
          */
         return;
     }
@@ -344,8 +344,8 @@ static void on_proceed(h2o_generator_t *self, h2o_req_t *request)
 }
 
 /*
- * Does nothing. The address of this function identifies apid's streaming responses; see
- * is_apid_response().
+ * A no-op callback. is_apid_response() recognizes apid's streaming responses by the address of this
+ * function.
  */
 static void on_stop(h2o_generator_t *self, h2o_req_t *request)
 {
@@ -353,7 +353,7 @@ static void on_stop(h2o_generator_t *self, h2o_req_t *request)
     (void)request;
 }
 
-/* Sets a TCP option. The call fails harmlessly on a Unix-domain socket. */
+/* Sets a TCP option. On a Unix-domain socket, setsockopt() fails harmlessly. */
 static void set_tcp_option(const struct http_connection *connection, int option, int value)
 {
     (void)setsockopt(h2o_socket_get_fd(connection->socket), IPPROTO_TCP, option, &value,
@@ -517,8 +517,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * apid may keep reading from the socket while a request is in progress. An active read
-     * therefore does not imply that a new request is arriving.
+     * Check for a request in progress first. apid sometimes reads ahead during a request, so an
+     * active socket read does not prove that a new request is arriving.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -564,9 +564,9 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Frees memory by rejecting an incomplete request with 503 if the request exceeds the size and age
- * limits. `ctx` is the struct http_usage that holds these limits. Returns nonzero to stop libh2o's
- * loop over the requests once total memory usage is within its limit.
+ * Frees memory by responding with 503 to an incomplete request that is too large and too old. The
+ * size and age limits are in `ctx`, a struct http_usage. Once total memory usage is within its
+ * limit, returns nonzero to stop libh2o's loop over the requests.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {

@@ -18,7 +18,7 @@
 
 /*
  * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
- * Only the output of one slice then counts toward libnghttp2's limits on queued output.
+ * This keeps libnghttp2's output queue short, so that the queue stays within the library's limits.
  */
 #define READ_BYTES 16384
 
@@ -32,7 +32,7 @@
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
 
-/* libnghttp2's default limit on the RST_STREAM frames of a client (CVE-2023-44487). */
+/* libnghttp2's default rate limit for RST_STREAM frames from a client (CVE-2023-44487). */
 #define RESETS_BURST 1000
 #define RESETS_PER_S 33
 
@@ -165,8 +165,8 @@ static bool receive(struct http2_connection *connection)
         done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             /*
-             * Start the write now. Otherwise is_stalled() would never detect a client that sends
-             * but does not read.
+             * Start the write now. is_stalled() requires a write in progress, and would otherwise
+             * never detect a client that sends but does not read.
              */
             start_writing(connection);
         }
@@ -304,7 +304,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > connection->base->send_timeout_ms) {
         /*
-         * Disconnect the client. A socket write must complete within the send timeout, so a client
+         * Disconnect the client. The send timeout applies to a whole socket write, so a client
          * cannot avoid the timeout by reading an occasional byte.
          */
         destroy(connection);
@@ -314,7 +314,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     if (connection->long_lived_count > 0 &&
         ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
         connection->pinged_at = now;
-        /* If memory is exhausted, the next interval tries again. */
+        /* If memory is exhausted, skip this PING. Another is sent after the next interval. */
         (void)nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_NONE, NULL);
         http2_schedule_flush(connection);
     }
@@ -412,7 +412,10 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
      * connection without a GOAWAY. http2_charge() handles acknowledgment floods instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
-    /* A client may cancel all its streams at once. */
+    /*
+     * Raise the rate limit for stream resets, because a legitimate client can cancel all its
+     * streams at once.
+     */
     nghttp2_option_set_stream_reset_rate_limit(option, streams_max + RESETS_BURST, RESETS_PER_S);
 }
 

@@ -4,7 +4,7 @@
  *   http2.c           connection I/O, timeouts and shutdown
  *   http2_stream.c    request headers and bodies
  *   http2_response.c  responses
- *   http2_session.c   state that the files above share, and the abuse budget
+ *   http2_session.c   state that the files above share, and limits on abuse
  *
  * libnghttp2 handles framing, header compression and flow control. It invokes callbacks from
  * nghttp2_session_mem_recv() and nghttp2_session_mem_send(), and those callbacks must not call

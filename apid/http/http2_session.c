@@ -3,13 +3,17 @@
  */
 #include "apid/http/http2_session.h"
 
-/* The streams of a connection may use this much memory for each stream that the client may open. */
+/*
+ * Memory allowance per stream. Multiplied by the maximum number of streams, it gives the memory
+ * limit for the streams of one connection.
+ */
 #define STREAM_ALLOWANCE_BYTES ((size_t)8 << 10)
 #define CONNECTION_BYTES_MIN   ((size_t)8 << 20)
 
 /*
- * Each open stream raises the maximum of the abuse budget by this amount. A client may therefore
- * update the windows of all its streams, or cancel all of them, at once.
+ * Amount that each open stream adds to the maximum of a connection's abuse budget, which limits
+ * wasteful frames. The extra budget lets a client update the windows of all its streams, or cancel
+ * them all, at once.
  */
 #define CREDIT_PER_STREAM 20
 
@@ -39,8 +43,9 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
 }
 
 /*
- * Returns true if the streams use less than the given eighths of their memory limits. Once all
- * streams together exceed the server's limit, each connection is restricted to a small share.
+ * Returns true if the connection's streams use less than `eighths`/8 of their memory limit. The
+ * same fraction applies to the server-wide limit. Above that fraction of the server-wide limit,
+ * only a connection that uses very little memory passes this check.
  */
 static bool has_memory(const struct http2_connection *connection, unsigned eighths)
 {

@@ -13,7 +13,10 @@
 
 /* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
-/* A connection's abuse budget while it has no streams; see http2_charge(). */
+/*
+ * Maximum abuse budget (the allowance for wasteful frames) of a connection without streams. See
+ * http2_charge().
+ */
 #define HTTP2_CREDIT_MAX 10000
 
 struct http2_connection {
@@ -22,9 +25,10 @@ struct http2_connection {
     nghttp2_session *session;
     struct ms_queue streams;
     size_t stream_count;
-    size_t long_lived_count; /* Number of streams that http2_admit() has admitted. */
-    size_t unread_bytes;     /* Unsent bytes of the responses that are not streamed. */
-    /* Complete requests whose dispatch waits until the client reads earlier responses. */
+    /* Number of long-lived streams, such as watches, that http2_admit() has admitted. */
+    size_t long_lived_count;
+    size_t unread_bytes; /* Unsent bytes of the responses that are not streamed. */
+    /* Complete requests that will be dispatched once the client has read earlier responses. */
     struct ms_queue waiting;
     /* Number of dispatched non-streaming requests that have no response yet. */
     size_t pending_count;
@@ -88,8 +92,9 @@ struct http2_stream {
     size_t deferred_window_bytes;
     /* Body bytes that the API front end still buffers; see http_set_retained_bytes(). */
     size_t retained_bytes;
-    size_t unread_bytes; /* This stream's share of the connection's unread_bytes. */
-    bool is_long_lived;  /* The stream is counted in the connection's long_lived_count. */
+    /* Number of bytes that this stream contributes to the connection's unread_bytes total. */
+    size_t unread_bytes;
+    bool is_long_lived; /* The stream is counted in the connection's long_lived_count. */
     bool is_partial;
     bool is_dispatched;
     bool is_pending;  /* True if this request is counted in the connection's pending_count. */
@@ -112,10 +117,13 @@ void http2_schedule_flush(struct http2_connection *connection);
  */
 void http2_charge(struct http2_connection *connection, int32_t cost);
 
-/* Returns true if the connection has the memory to open another stream. */
+/* Returns true if the memory limits allow another stream on this connection. */
 bool http2_may_open(const struct http2_connection *connection);
 
-/* Implements the `admit` operation of struct http_protocol. */
+/*
+ * Implements the `admit` operation of struct http_protocol. Returns true if the connection can
+ * accept another long-lived call.
+ */
 bool http2_admit(struct http_exchange *exchange, unsigned eighths);
 
 /* Sends RST_STREAM with the HTTP/2 error `code`. */

@@ -27,8 +27,8 @@
 #define STREAM_BYTES (4 << 10)
 
 /*
- * A body may exceed options.body_max by this many bytes, so that the API front end can report a
- * more specific error.
+ * The HTTP layer accepts a body that exceeds options.body_max by up to this many bytes. The API
+ * front end can then reject the request with a more specific error.
  */
 #define BODY_SLACK_BYTES    (512 << 10)
 #define BODY_CAPACITY_START 1024
@@ -50,8 +50,8 @@
 #define BODIES_BYTES_MAX (16 << 20)
 
 /*
- * Amounts that wasteful frames subtract from a connection's abuse budget (costs) and that useful
- * frames add to the budget (gains). See http2_charge().
+ * Changes to a connection's abuse budget, which limits useless work. A wasteful frame subtracts its
+ * cost from the budget, and a useful frame adds its gain. See http2_charge().
  */
 #define FRAME_COST   10
 #define RESET_COST   20
@@ -322,8 +322,8 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 
 /*
  * Returns true if the connection's unsent and expected responses are small enough to dispatch
- * another request. Streaming responses do not count, so that an unread watch holds up no other
- * call.
+ * another request. Streaming responses are not counted, so a watch that the client is not reading
+ * does not delay other calls.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
@@ -412,8 +412,9 @@ static bool may_open_window(const struct http2_stream *stream)
 }
 
 /*
- * Replenishes the stream's flow control window by len_bytes plus any deferred amount, or defers the
- * update if a memory limit is exceeded. Returns 0 or a libnghttp2 error code.
+ * Replenishes the stream's flow control window by len_bytes plus any amount that was deferred
+ * earlier. If a memory limit is exceeded, defers the update instead. Returns 0 or a libnghttp2
+ * error code.
  */
 static int open_window(struct http2_stream *stream, size_t len_bytes)
 {
@@ -427,8 +428,8 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
     if (stream->deferred_window_bytes > 0) {
         stream->deferred_window_bytes = 0;
         /*
-         * The server delayed the request by withholding the window update, so restart the timeout
-         * for receiving the request.
+         * Restart the timeout for receiving the request. The server itself caused the delay, by
+         * withholding the window update.
          */
         stream->received_at = ms_clock_now();
     }
@@ -534,8 +535,8 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     (void)session;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
         /*
-         * Charge the connection's abuse budget for stream resets that the client provokes
-         * (CVE-2025-8671).
+         * A stream reset that the client provokes counts toward the connection's limit on wasteful
+         * frames (CVE-2025-8671).
          */
         http2_charge(connection, RESET_COST);
     }

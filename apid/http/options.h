@@ -31,7 +31,9 @@ struct http_options {
     uint64_t arrival_timeout_ms;
     /* A connection that is idle for this long between requests is closed. */
     uint64_t idle_timeout_ms;
-    /* on_stalled is called if a client reads nothing from a stream for this long. */
+    /*
+     * If a client reads nothing from a stream for this long, the stream's on_stalled callback runs.
+     */
     uint64_t stall_timeout_ms;
     char origins[MS_ORIGINS_BYTES]; /* Allowed CORS origins: "*" or a comma-separated list. */
     /*

@@ -65,7 +65,10 @@ struct http_protocol {
     void (*end)(struct http_exchange *exchange, const struct response *end);
     /* Implements http_set_retained_bytes(). NULL if request bodies are never streamed. */
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
-    /* Decides for http_admit_long_lived(). NULL if a call cannot hold up other calls. */
+    /*
+     * Returns true if the connection can accept another long-lived call; see
+     * http_admit_long_lived(). NULL for a protocol in which one call cannot delay other calls.
+     */
     bool (*admit)(struct http_exchange *exchange, unsigned eighths);
     /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
     void (*detect_disconnect)(struct http_exchange *exchange);

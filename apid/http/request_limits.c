@@ -2,12 +2,12 @@
  * Limits the total memory of requests, the time to receive a request, and the idle time of
  * connections.
  *
- * A request stays in memory until its response is sent, and libh2o does not report incomplete
- * requests. To measure their memory, a periodic check adds up the request sizes shortly after any
- * activity. Above the memory limit, incomplete requests are rejected, oldest connection first,
- * until the remainder fits. Requests that arrive slowly are rejected earlier, once usage exceeds
- * half of the limit. A connection that holds less than an equal share of the limit is never
- * affected.
+ * A request stays in memory until its response is sent. libh2o does not report incomplete requests,
+ * so a periodic check adds up the sizes of all requests. The check runs shortly after any activity.
+ *
+ * Above the memory limit, incomplete requests are rejected, oldest connection first, until the
+ * remaining requests fit. Requests that arrive slowly are rejected as soon as usage exceeds half of
+ * the limit. A connection that uses less than an equal share of the limit is never affected.
  *
  * During the same check, each protocol rejects requests that take too long to arrive, and closes
  * connections that are idle for too long.
@@ -79,8 +79,8 @@ static void enforce_memory_limit(struct http_server *server, struct http_usage *
 }
 
 /*
- * Checks the timeouts and memory usage of all connections. Returns true if memory usage is low. The
- * next check can then wait for new activity or for the regular interval.
+ * Checks the timeouts and memory usage of all connections. Returns true if memory usage is so low
+ * that the next check can wait for new activity or for the regular interval.
  */
 static bool check_all(struct http_server *server, struct ms_instant now)
 {

@@ -122,8 +122,8 @@ struct response {
     int status;
     enum response_type type;
     /*
-     * The response body, borrowed until http_respond() returns. If body_is_stable is set, the body
-     * is borrowed until it has been sent.
+     * The response body. It must stay valid until http_respond() returns or, if body_is_stable is
+     * true, until it has been sent.
      */
     const void *body;
     size_t body_bytes;

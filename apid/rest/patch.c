@@ -30,7 +30,10 @@ static bool reject(struct reader *reader, enum api_error error)
     return false;
 }
 
-/* Returns the number of names in the body, assuming that it is a flat JSON object. */
+/*
+ * Returns the number of field names in the request body, assuming that the body is a flat JSON
+ * object.
+ */
 static size_t count_names(const struct api_request *request)
 {
     const char *text = (const char *)request->value;

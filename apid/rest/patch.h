@@ -30,8 +30,8 @@ size_t patch_buffer_bytes(const struct api_request *request);
 /*
  * Converts the body of a PATCH request to a list of operations. `buf` must have the size that
  * patch_buffer_bytes() returns and be aligned for any type. Both `buf` and the request must stay
- * valid while *out is in use. On failure, returns MS_EINVAL and sets *error to the error for the
- * client.
+ * valid while *out is in use. On failure, returns MS_EINVAL and stores the error for the client in
+ * *error.
  */
 int patch_parse(const struct api_request *request, void *buf, struct ms_op_list *out,
                 enum api_error *error);

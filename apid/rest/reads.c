@@ -96,8 +96,8 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     };
     if (is_list) {
         /*
-         * The JSON listing is larger than the raw keys and values, so reading LIST_BYTES_MAX from
-         * the store is enough to fill the listing.
+         * Read at most LIST_BYTES_MAX from the store. That is enough to fill the listing, because
+         * JSON is larger than the raw keys and values.
          */
         read->op.get.page_bytes = LIST_BYTES_MAX;
         read->op.get.limit = request->limit;
@@ -108,8 +108,8 @@ void reads_start(const struct call *call)
 {
     const struct api_request *request = &call->request;
     /*
-     * Most reads complete immediately and can use this stack variable. It is left uninitialized to
-     * avoid the cost of zeroing the whole struct.
+     * Most reads complete immediately, so try a struct on the stack first. The struct is left
+     * uninitialized to avoid the cost of zeroing it.
      */
     struct read_call immediate;
     struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};

@@ -23,7 +23,9 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     state = (struct health_state){
         .outage = store_outage(rest->store),
         .memory_full = store.is_full && in_memory,
-        /* With RocksDB, a full store means that the disk is full. */
+        /*
+         * With RocksDB, a full store means that the disk is full, so report the Raft log as full.
+         */
         .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,
         .store_open = store.is_open,
@@ -36,8 +38,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * The shared status page holds the last Raft state that raftd wrote. If raftd is down,
-         * assume for one election timeout that the leader recorded there is still the leader.
+         * If raftd is down, the shared status page still names the last known leader. For one
+         * election timeout, assume that this leader is unchanged.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
@@ -58,7 +60,10 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
     size_t len_bytes = ms_metrics_render(page, text, capacity_bytes);
 
     if (len_bytes >= capacity_bytes) {
-        /* Allocate extra space, because the output may grow before it is rendered again. */
+        /*
+         * Allocate extra space, because the metrics text can grow before the next attempt to render
+         * it.
+         */
         capacity_bytes = len_bytes + METRICS_BYTES;
         text = http_alloc(exchange, capacity_bytes);
         len_bytes = ms_metrics_render(page, text, capacity_bytes);

@@ -7,8 +7,8 @@
  *
  * The id field holds the last revision that has been fully delivered. If a revision has several
  * events, only its last event has an id field. A client that reconnects sends the id as
- * Last-Event-ID and resumes without a gap. An id is therefore also sent when the stream opens, and
- * periodically while it is idle.
+ * Last-Event-ID and resumes without a gap. So that the client always has a recent id, the server
+ * sends one when the stream opens, and periodically while the stream is idle.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -177,8 +177,8 @@ static void reject_compacted(struct event_stream *event_stream, uint64_t compact
 }
 
 /*
- * Starts the watch. Called once the watch hub knows the store's current revision and its oldest
- * uncompacted revision.
+ * Starts the watch. Called once the watch hub (apid's event dispatcher) knows the store's current
+ * revision and its oldest uncompacted revision.
  */
 static void start_watch(void *ctx)
 {

@@ -96,8 +96,8 @@ static void on_written(void *ctx, const struct store_result *result)
         break;
     default:
         /*
-         * The command was invalid, or its result was discarded too early. Both cases indicate a bug
-         * in metastore.
+         * The command was invalid, or the state machine discarded the command's result too early.
+         * Both cases indicate a bug in metastore.
          */
         call_reject(call, API_ERROR_INTERNAL);
         break;
@@ -141,8 +141,8 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
 }
 
 /*
- * Builds the operation for a request, which is either a put or a delete of all keys with a prefix.
- * Stores the range of affected keys in *range. A PATCH request uses only *range.
+ * Builds the store operation for a REST write: a put, or a delete of all keys with a prefix. Stores
+ * the range of affected keys in *range. For a PATCH request, only *range is used.
  */
 static void prepare_op(const struct call *call, struct ms_key_range *range, struct ms_op *out)
 {

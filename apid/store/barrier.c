@@ -37,9 +37,9 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 }
 
 /*
- * Returns true once the store's applied index has reached the read floor, the lowest index at which
- * reads are allowed. Below the floor, a rebuilt store could return data that is older than what
- * clients have already seen.
+ * Returns true once the store's applied index has reached the read floor, which is the lowest index
+ * at which reads are allowed. A store that is being rebuilt and is still below the floor could
+ * return older data than clients have already seen.
  */
 static bool passes_floor(struct barrier *barrier)
 {
@@ -55,8 +55,8 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if the leader lease is valid. The clock is read after `status` was copied. If the
- * lease has not expired now, it had not expired when the commit index in `status` was read.
+ * Returns true if the leader lease is valid. The clock is read after `status` was copied, so a
+ * lease that is valid now was also valid when the commit index in `status` was read.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -79,14 +79,17 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
         return BARRIER_FOR_INDEX;
     }
     if (is_sole_voter(&status) && status.member_count <= 1) {
-        /* This node is the only member, and it acknowledges writes only after applying them. */
+        /*
+         * This node is the only member and acknowledges writes only after applying them. The read
+         * therefore need not wait for the commit index.
+         */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
     }
     if (is_sole_voter(&status) || holds_lease(barrier, &status)) {
         /*
-         * Wait for the commit index. Another member might have acknowledged a write that is
-         * committed but not yet applied on this node.
+         * Wait until the commit index has been applied. Another member might have acknowledged a
+         * write that this node has not applied yet.
          */
         *index = status.commit > barrier->floor ? status.commit : barrier->floor;
         return has_applied(barrier, *index) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -240,8 +243,8 @@ void barrier_on_raft_replaced(struct barrier *barrier)
 {
     barrier->index_request = 0;
     /*
-     * Move the reads that were waiting for a READ_INDEX response to the front of the queue for the
-     * next READ_INDEX request.
+     * Requeue the reads that were waiting for a READ_INDEX response, ahead of newer reads. The next
+     * READ_INDEX request will cover them.
      */
     ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
     ms_queue_append_all(&barrier->for_index_request, &barrier->for_index_response);
@@ -289,9 +292,8 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Make the reads that were waiting for an applied index wait for the store to open instead.
-     * Their indexes remain valid, but it is simpler to check each read again when the store
-     * reopens.
+     * Reads that were waiting for an index to be applied now wait for the store to reopen. Their
+     * indexes remain valid, but it is simpler to check each read again at that point.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

@@ -27,7 +27,7 @@
 /* A queued read, embedded in the caller's request. Remove it from the barrier before freeing it. */
 struct barrier_read {
     struct ms_queue_node node;
-    /* the read may run once this log index is applied; set as soon as the index is known */
+    /* the read can run once this Raft index has been applied; set as soon as the index is known */
     raft_index index;
     /*
      * if not 0, the read waits until this Raft index is applied, and needs no ReadIndex; see
@@ -65,9 +65,9 @@ struct barrier_port {
      */
     bool (*has_budget)(void *ctx);
     /*
-     * The serve callback performs a read, and the reject callback fails a read with an enum
-     * ms_reject_reason. op has already been removed from all queues. If store_waits is set, the
-     * serve callback must pass op->index to the store.
+     * The serve callback performs the read `op`. The reject callback fails the read with an enum
+     * ms_reject_reason. In both cases, the read has already been removed from all queues. If
+     * store_waits is true, the serve callback must pass op->index to the store.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -79,8 +79,8 @@ struct barrier {
     bool store_open;
     bool floor_passed;
     /*
-     * linearizable reads wait until this index is applied; taken from the read_floor field of
-     * STORE_OPENED
+     * linearizable reads wait until this Raft index is applied; storaged sends the index as
+     * read_floor in its STORE_OPENED message
      */
     raft_index floor;
 
@@ -107,9 +107,10 @@ enum barrier_wait {
 void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum ms_read_mode mode);
 
 /*
- * Returns the condition that a new read must wait for. Sets *index for BARRIER_NOW and
- * BARRIER_FOR_APPLIED. Even after BARRIER_NOW, the read may have to wait because of the limit on
- * bytes read per event loop iteration. The caller then queues the read with BARRIER_FOR_APPLIED.
+ * Returns the condition that a new read must wait for. Sets *index if the result is BARRIER_NOW or
+ * BARRIER_FOR_APPLIED. After BARRIER_NOW, the caller might still have to postpone the read, because
+ * of the limit on bytes read per event loop iteration. In that case, the caller queues the read
+ * with BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 
@@ -135,10 +136,16 @@ void barrier_remove(struct barrier_read *op);
  */
 void barrier_pump(struct barrier *barrier);
 
-/* Handles READ_READY. A response to any request other than the outstanding one is ignored. */
+/*
+ * Handles READ_READY, raftd's response to a READ_INDEX request. Responses to outdated requests are
+ * ignored.
+ */
 void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index index, uint32_t reason);
 
-/* Handles WAIT_DONE. A response to any request other than the outstanding one is ignored. */
+/*
+ * Handles WAIT_DONE, storaged's response to a WAIT_APPLIED request. Responses to outdated requests
+ * are ignored.
+ */
 void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index applied);
 
 /* Handles a raftd restart. The next barrier_pump() repeats the outstanding READ_INDEX. */

@@ -1,16 +1,16 @@
 /*
  * Publishes the oldest revision that this process's readers need, so that automatic history
- * compaction does not overtake them.
+ * compaction keeps that revision. Such a claim on a revision is called a hold.
  *
- * A pending read holds its revision until it ends. A read of one page of a range holds its revision
- * for HOLDS_PAGE_SECONDS, because the client may ask for the next page. The watch hub computes the
- * hold of the watches.
+ * A pending read holds its revision until the read ends. A paginated range read holds its revision
+ * for HOLDS_PAGE_SECONDS, because the client might ask for the next page. The hold for watches is
+ * computed in apid/watch/hold.c.
  */
 #include "apid/store/private.h"
 
 #include <sys/param.h>
 
-/* Interval at which the holds of reads are computed again while any exist. */
+/* Interval for recomputing the oldest revision that reads need, while any read needs one. */
 #define REFRESH_MS 250
 
 static uint64_t storaged_metric(const struct store *store, enum ms_metric metric)
@@ -26,7 +26,10 @@ static uint64_t second_of(struct ms_instant now)
 /* Returns the oldest revision that op reads, ignoring revisions that are already compacted. */
 static uint64_t oldest_revision(const struct store *store, const struct ms_op *op)
 {
-    /* The published revision may lag, which only makes the hold last a little longer. */
+    /*
+     * Start from the current revision in storaged's metrics. If that value is out of date, the only
+     * effect is that history is kept a little longer.
+     */
     uint64_t oldest = storaged_metric(store, MS_METRIC_STORE_REVISION);
 
     if (op->kind == MS_OP_TXN) {

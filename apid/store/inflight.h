@@ -92,8 +92,8 @@ void inflight_resend(struct inflight *table, struct inflight_op *op);
 size_t inflight_resend_all(struct inflight *table);
 
 /*
- * Requeues the operations that were sent at or before the time `limit`, so that they are sent
- * again. They are placed after the unsent operations. Returns how many were requeued.
+ * Requeues the operations that were sent at or before the time `limit`, behind the operations that
+ * are already waiting to be sent. Returns how many were requeued.
  */
 size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 
@@ -104,9 +104,9 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out);
 
 /*
- * Records that one sent copy of op was rejected. Returns true if no other copy is outstanding; op
- * then cannot be applied unless it is sent again. Returns false if another copy might still be
- * applied.
+ * Records that one sent copy of op was rejected. Returns true if all sent copies have now been
+ * rejected, so op cannot be applied unless it is sent again. Returns false if another copy might
+ * still be applied.
  */
 bool inflight_rejected(struct inflight_op *op);
 

@@ -38,8 +38,8 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for an engine that only storaged can read. A restarted storaged can have a
- * lower applied index than before, so the store is always treated as a new store.
+ * Handles STORE_OPENED for an engine that only storaged can read (RocksDB). The store is always
+ * treated as new, because a restarted storaged can have a lower applied index than before.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -93,7 +93,11 @@ static void set_halt(struct store *store, enum ms_outage halt)
 
     store->halt = halt;
     if (!was_corrupt && halt == MS_OUTAGE_CORRUPT) {
-        call_fail_all(store); /* their results would come from the diverged state */
+        /*
+         * fail all pending store calls, because their results would come from a state that differs
+         * from the rest of the cluster
+         */
+        call_fail_all(store);
     } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
         proposals_send_again(store); /* their results were ignored until now */
     }

@@ -7,7 +7,10 @@ static bool is_leaderless(const struct store_health *health, uint64_t limit_ms,
 {
     const struct ms_instant since = {.ns = health->raft.leaderless_since_ns};
 
-    /* While raftd is down, the status page still names the last leader. */
+    /*
+     * Check raftd's downtime separately, because the status page keeps naming the last leader while
+     * raftd is down.
+     */
     return health->raftd_down_ms > limit_ms || (health->raft.leader == 0 && since.ns != 0 &&
                                                 ms_clock_elapsed_ms(since, now) > limit_ms);
 }
@@ -21,10 +24,16 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
                          ms_clock_elapsed_ms(detector->target_since, now) > limit_ms;
 
     if (health->raft.member_count <= 1) {
-        /* No client can have seen a newer state on another member. */
+        /*
+         * A sole member never counts as lagging, because no other member can have shown newer data
+         * to a client.
+         */
         detector->is_lagging = false;
     } else if (is_reached) {
-        /* A member that is consistently slow reaches each target, but too late. */
+        /*
+         * Clear the lagging state only if the target index was applied in time. A consistently slow
+         * member reaches every target, but always late.
+         */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {
         detector->is_lagging = detector->is_lagging || is_late;
@@ -32,7 +41,10 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
     } else if (detector->is_lagging) {
         return;
     }
-    /* The time without a leader does not count, because the missing entries cannot arrive. */
+    /*
+     * Choose a new target index and restart its timer. The timer also restarts while there is no
+     * leader, because missing entries cannot arrive then.
+     */
     detector->target = health->raft.cluster_commit;
     detector->target_since = now;
 }

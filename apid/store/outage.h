@@ -9,26 +9,29 @@
 
 #include "apid/store/store.h"
 
-/* Election timeouts without a leader before an outage begins, as in etcd. */
+/* Number of election timeouts without a leader after which an outage begins, as in etcd. */
 #define OUTAGE_ELECTION_TIMEOUTS 3
 
 struct outage_detector {
-    /* The owner sets these two fields and zeroes the others. */
+    /* The caller sets the two timeout fields and zeroes all other fields. */
     uint64_t election_timeout_ms;
     uint64_t request_timeout_ms;
 
-    raft_index target;              /* an index that is known to be committed */
-    struct ms_instant target_since; /* when target became known; 0 before the first check */
+    /* a committed Raft index; the detector measures how long this member takes to apply it */
+    raft_index target;
+    /* time at which `target` was chosen; 0 before the first check */
+    struct ms_instant target_since;
     bool is_lagging;
 };
 
 /*
- * Returns the outage that `health` shows, other than a halt. Call it at short intervals.
- * health->has_raft must be set.
+ * Returns the outage that `health` indicates, if any. Does not report that storaged has stopped
+ * applying entries (a halt). Call this function at short intervals. health->has_raft must be true.
  *
- * A member is lagging if it has not applied an entry that it has known to be committed for longer
- * than both OUTAGE_ELECTION_TIMEOUTS and the request timeout. Linearizable reads on such a member
- * time out. The lag ends when the member applies entries within that time again.
+ * A member is lagging if it takes too long to apply an entry that it knows to be committed. The
+ * time limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is
+ * longer. Linearizable reads on such a member time out. The lag ends when the member applies
+ * entries within the limit again.
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now);

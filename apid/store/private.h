@@ -36,21 +36,25 @@ struct worker_link {
     struct ms_instant silent_since;
 };
 
-/* Time for which a page of a range keeps its revision from being compacted automatically. */
+/* After a page of a range is read, automatic compaction keeps the page's revision for this long. */
 #define HOLDS_PAGE_SECONDS 10
 
-/* The oldest revision of the pages that were read within one second. */
+/* The oldest revision that paginated range reads used during one particular second. */
 struct page_hold {
     uint64_t until_second;
     uint64_t revision;
 };
 
-/* The oldest revisions that readers need. UINT64_MAX means that none is needed. */
+/*
+ * The oldest revisions that reads and watches need, which automatic compaction must keep.
+ * UINT64_MAX means that no revision is needed.
+ */
 struct holds {
     struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
-    struct ms_queue pending;      /* pending reads that may take several steps */
-    uint64_t reads;               /* lower bound on the revisions in `pages` and `pending` */
-    struct ms_instant refresh_at; /* time at which `reads` is computed again */
+    struct ms_queue pending; /* pending reads that may take several steps */
+    /* no entry in `pages` or `pending` needs a revision older than this one */
+    uint64_t reads;
+    struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
     uint64_t watches;
 };
 
@@ -73,8 +77,9 @@ struct store {
     uint64_t known_revision; /* highest revision seen in any result */
 
     struct outage_detector detector;
-    enum ms_outage halt;     /* as reported by storaged */
-    enum ms_outage detected; /* the detector's last result */
+    /* the reason why storaged has stopped applying entries, or MS_OUTAGE_NONE */
+    enum ms_outage halt;
+    enum ms_outage detected; /* the last result of outage_detect() */
     enum ms_outage reported; /* the outage that was last logged and published */
     struct ms_instant outage_check_at;
 
@@ -83,8 +88,9 @@ struct store {
     struct holds holds;
     size_t iteration_bytes; /* bytes read from the memory engine in this event loop iteration */
 
-    struct inflight remote;      /* reads sent to storaged */
-    struct inflight lease_times; /* queries sent to the leader */
+    struct inflight remote; /* reads sent to storaged */
+    /* pending queries to the leader for the remaining time of a lease */
+    struct inflight lease_times;
 
     struct ms_queue changes_unsent;
     struct ms_queue changes_sent;
@@ -114,7 +120,10 @@ static inline void store_record_revision(struct store *store, uint64_t revision)
 struct store_call_kind {
     enum store_status timeout_status;        /* status returned when the deadline passes */
     void (*detach)(struct store_call *call); /* removes the call from its queues and tables */
-    /* Optional. Called at the deadline, and returns true if it has set a later deadline. */
+    /*
+     * Optional callback that runs when a store call reaches its deadline. Returns true if it
+     * extended the deadline.
+     */
     bool (*extend)(struct store_call *call, struct ms_instant now);
     /* Optional. Returns true if call_fail_all() must leave the call pending. */
     bool (*outlasts_halt)(const struct store_call *call);
@@ -131,7 +140,10 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
 /* Moves the deadline of a pending call to `deadline`, if that is later. */
 void call_extend(struct store_call *call, struct ms_instant deadline);
 
-/* Removes a call from all queues and from the deadline heap. Does not call done. */
+/*
+ * Removes a store call from all queues and from the deadline heap, without running its `done`
+ * callback.
+ */
 void call_unlink(struct store_call *call);
 
 /* Removes a store call from all queues and passes `result` to its `done` callback. */
@@ -143,7 +155,7 @@ void call_fail(struct store_call *call, enum store_status status);
 /* Fails the store calls whose deadline has passed. */
 void call_expire_due(struct store *store, struct ms_instant now);
 
-/* Completes a call that has not been admitted with STORE_HALTED. */
+/* Rejects a new store call with STORE_HALTED. Use this function instead of call_begin(). */
 void call_reject_halted(const struct store_call *call);
 
 /*
@@ -158,9 +170,9 @@ enum store_status status_of_reject_reason(uint32_t reason);
 /* ---- worker_link.c --------------------------------------------------------------------------- */
 
 /*
- * Handles a failure to send to raftd or storaged. MS_EAGAIN and MS_EPEER need no action, because
- * sending resumes when that worker next wakes this process or a new IPC link is established. Any
- * other error is treated as a protocol violation.
+ * Handles a failure to send to raftd or storaged. MS_EAGAIN and MS_EPEER need no action: sending
+ * resumes when the ring buffer has space again, or when a new IPC link is established. Any other
+ * error is treated as a protocol violation.
  */
 void worker_link_on_send_error(struct worker_link *sibling, int rc);
 
@@ -247,8 +259,8 @@ void reads_init(struct store *store);
 void reads_fini(struct store *store);
 
 /*
- * Runs one step of a long (multi-step) read, resets the per-iteration count of bytes read, and
- * calls barrier_pump(). Call this function once per event loop iteration.
+ * Does the read work of one event loop iteration: runs one step of a multi-step read, resets the
+ * count of bytes read, and calls barrier_pump().
  */
 void reads_pump(struct store *store);
 
@@ -260,19 +272,33 @@ void reads_close_view(struct store *store);
 
 /* ---- holds.c ---- */
 
-/* Initializes the holds, and releases the hold of the previous apid. */
+/*
+ * Initializes the tracking of revisions that readers need. Also releases any revision that the
+ * previous apid process was protecting from compaction.
+ */
 void holds_init(struct store *store);
 
-/* Holds the revision of a new read if the client may ask for another page. */
+/*
+ * If a new read is paginated, protects its revision from automatic compaction, so that the client
+ * can request the next page.
+ */
 void holds_on_read(struct store *store, const struct store_read_request *req);
 
-/* Holds the revision of a read that has become pending, until holds_remove_pending(). */
+/*
+ * Protects the revision of a pending read from automatic compaction until holds_remove_pending().
+ */
 void holds_add_pending(struct store *store, struct store_read_request *req);
 
-/* Releases the hold of a pending read, if it has one. */
+/*
+ * Stops protecting the revision of a pending read from compaction. Does nothing if the revision is
+ * not protected.
+ */
 void holds_remove_pending(struct store_read_request *req);
 
-/* Expires holds and publishes the lowest. Call it once per event loop iteration. */
+/*
+ * Publishes the oldest revision that readers still need, so that automatic compaction keeps it.
+ * Call this function once per event loop iteration.
+ */
 void holds_pump(struct store *store, struct ms_instant now);
 
 /* ---- remote.c -------------------------------------------------------------------------------- */
@@ -317,10 +343,16 @@ void remote_on_store_lost(struct store *store);
 
 /* ---- lease_times.c --------------------------------------------------------------------------- */
 
-/* Sends new queries to raftd, and repeats pending ones, until the ring is full. */
+/*
+ * Sends queries for remaining lease times to raftd, including repeats of pending queries, until the
+ * IPC ring buffer is full.
+ */
 void lease_times_send(struct store *store, struct ms_instant now);
 
-/* Handles LEASE_TIME. A response to an unknown query is ignored. */
+/*
+ * Handles a LEASE_TIME message, which reports the remaining time of a lease. A response to an
+ * unknown query is ignored.
+ */
 void lease_times_on_response(struct store *store, const struct ms_lease_time *time);
 
 /* ---- members.c ------------------------------------------------------------------------------- */

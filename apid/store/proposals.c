@@ -75,8 +75,8 @@ static bool grants_lease(const struct store_proposal *proposal)
 }
 
 /*
- * Returns true if the proposal could increase the size of the store. Proposals that cannot are
- * accepted even when the engine is full.
+ * Returns true if the proposal could increase the size of the store. All other proposals are
+ * accepted even when the storage engine is full.
  */
 static bool grows_store(const struct store_proposal *proposal)
 {
@@ -91,7 +91,10 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct ms_command *command = &proposal->command;
     struct store_call *call = &proposal->call;
 
-    /* A member that has diverged still applies entries, so it can show the operator its alarm. */
+    /*
+     * A halted member rejects all proposals, with one exception. A member whose data has diverged
+     * still applies entries, so it accepts alarm commands, which let the operator see the alarm.
+     */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
         call_reject_halted(call);
@@ -186,7 +189,7 @@ void proposals_send_again(struct store *store)
 
 /*
  * Returns true if this node is a follower with a known leader, and therefore forwards its
- * proposals. Only such a node can lose a proposal without noticing. A leader detects lost
+ * proposals. Only a forwarded proposal can be lost unnoticed. A leader detects its own lost
  * proposals, and a node without a leader delays or rejects proposals.
  */
 static bool is_forwarding(const struct store *store)
@@ -278,7 +281,7 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));
     } else if (rejected->reason == MS_REJECTED_REMOVED) {
-        /* a removed node will never receive the result */
+        /* this node was removed from the cluster, so it will never receive the proposal's result */
         call_fail(&proposal->call, STORE_REMOVED_IN_FLIGHT);
     }
 }

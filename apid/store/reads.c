@@ -352,8 +352,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * however many reads are queued, reserve half of this event loop iteration's read limit (in
-         * bytes) for new reads
+         * Queued reads count for at most half of the per-iteration limit on bytes read. The other
+         * half is reserved for new reads.
          */
         store->iteration_bytes = half;
     }

@@ -54,7 +54,8 @@ enum store_status {
     /* Each of the following statuses means that the store call had no effect. */
     STORE_BUSY, /* too many store calls are pending */
     STORE_TOO_LARGE,
-    STORE_CLUSTER_VERSION, /* the command requires a later cluster version */
+    /* the command is valid only in a later cluster version than the current one */
+    STORE_CLUSTER_VERSION,
     STORE_NO_LEADER,
     STORE_REMOVED, /* this node has been removed from the cluster */
     STORE_LOG_FULL,
@@ -62,7 +63,7 @@ enum store_status {
     STORE_LEASES_FULL, /* this node has no memory for another lease */
     /* this member lags because it is out of disk space; read from another member */
     STORE_LAGGING_NO_SPACE,
-    STORE_HALTED, /* this member has stopped applying; see store_outage() */
+    STORE_HALTED, /* this member has stopped applying Raft log entries; see store_outage() */
     STORE_CLOSED, /* the store is not open */
     STORE_FAILED,
     STORE_READ_TIMEOUT,
@@ -84,12 +85,15 @@ struct store_result {
     uint32_t code;     /* enum ms_result_code, or enum ms_member_code for a membership change */
     uint64_t revision; /* store revision; for MS_COMMAND_PUT, the key's mod revision */
     const struct ms_op_result *op; /* result of a successful operation */
-    /* the encoded result, a backup chunk, or the error text of a membership change */
+    /*
+     * the encoded result, a backup chunk, or the error text of a membership change, depending on
+     * the kind of store call
+     */
     const uint8_t *body;
     size_t body_bytes;
     /* result of a lease read; `body` holds the payload (common/ipc/lease_info.h) */
     const struct ms_lease_info *leases;
-    /* result of a history read; set even if the revision was compacted */
+    /* result of a history read; set even if the requested revision was compacted */
     const struct ms_events_page *events;
     uint64_t remaining_ms; /* for store_read_lease_time(); 0 if the lease has expired */
     uint64_t left_bytes;   /* for a backup, the bytes remaining after this chunk */
@@ -122,7 +126,7 @@ struct store_proposal {
     struct ms_command command; /* the store fills in the command's id, ack_seq and body */
     /* the operation of an MS_COMMAND_OP command; must have passed ms_op_check() */
     const struct ms_op *op;
-    /* extra memory that the caller holds for op; counts toward calls_bytes_max */
+    /* additional memory that the caller has allocated for `op`; counts toward calls_bytes_max */
     size_t held_bytes;
     /*
      * Optional, for a caller that must learn the outcome. At the deadline, the store calls this
@@ -161,24 +165,31 @@ struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
     /*
-     * A lease query. A result of limited size is returned, and result.leases tells the caller where
-     * the next query should continue.
+     * A lease query. The result has a limited size, and result.leases tells the caller where the
+     * next query should continue.
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
     /*
-     * If this time is later than call.deadline, it replaces that deadline once an operation that
-     * may scan a range has passed the read barrier. Waiting for a leader is not extended.
+     * Extended deadline for an operation that might scan a range. It is ignored unless it is later
+     * than call.deadline. It takes effect once the read has passed the read barrier, so it does not
+     * extend the wait for a leader.
      */
     struct ms_instant scan_deadline;
-    bool serializable; /* read local state without a barrier; otherwise the read is linearizable */
-    bool wants_revision; /* also return the store revision for a single-key lookup */
+    /* if true, read the local state, which can be stale; if false, the read is linearizable */
+    bool serializable;
+    /* if true, the result of a single-key lookup includes the store revision */
+    bool wants_revision;
     /* The remaining fields are private to the store. */
     struct barrier_read gate;
     struct inflight_op inflight;
     struct store_steps *steps;
     struct ms_queue_node hold_node;
-    uint64_t held_revision; /* valid while hold_node is linked */
+    /*
+     * revision that this read protects from automatic compaction; valid only while hold_node is in
+     * a queue
+     */
+    uint64_t held_revision;
 };
 
 /* Starts a read. The done callback may run before this function returns. */
@@ -201,7 +212,8 @@ uint64_t store_known_revision(struct store *store);
 struct store_lease_time {
     struct store_call call;
     uint64_t lease;
-    raft_index renewal_index; /* from a preceding lease read */
+    /* Raft index of the lease's grant or last renewal, taken from a preceding lease read */
+    raft_index renewal_index;
     /* The remaining field is private to the store. */
     struct inflight_op inflight;
 };
@@ -219,7 +231,8 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 
 /*
  * A membership change. The request is never resent, even if raftd dies, because raftd might already
- * have forwarded the request to the leader. A second copy could undo a later change.
+ * have forwarded it to the leader. If the request were applied twice, it could undo a change that
+ * was made in between.
  */
 struct store_member_change {
     struct store_call call;
@@ -301,11 +314,13 @@ struct store_options {
     struct ms_metrics *metrics;
     struct ms_status_page *status_page;
     struct store_loop loop;
-    uint64_t client_id; /* identifies this process in the ids of the commands that it proposes */
+    /* client id of this process, which is part of the id of every command that it proposes */
+    uint64_t client_id;
     uint64_t election_timeout_ms;
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
-    size_t result_bytes_max;   /* see struct ms_read_scheduler */
-    size_t calls_bytes_max;    /* limit on the memory held by pending calls */
+    /* limit on the result size of one read; see struct ms_read_scheduler */
+    size_t result_bytes_max;
+    size_t calls_bytes_max; /* limit on the memory held by pending calls */
     /*
      * Limit on the bytes read from the memory engine in one event loop iteration. Without the
      * limit, a burst of large reads could block the loop and make apid appear hung.
@@ -362,8 +377,8 @@ struct store_health {
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
     uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
     /*
-     * time since the link to storaged closed; unlike storaged_down_ms, it keeps counting until the
-     * restarted storaged sends its first message
+     * like storaged_down_ms, but keeps counting until the restarted storaged has sent its first
+     * message
      */
     uint64_t storaged_silent_ms;
 };
@@ -374,13 +389,17 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 /* Interval at which the event loop must call store_check_outage(). */
 #define STORE_OUTAGE_CHECK_MS 100
 
-/* Updates store_outage(), and logs and publishes a change. It is cheap between two checks. */
+/*
+ * Checks whether this member can serve current data, and updates the result of store_outage(). A
+ * change is logged and published in the metrics. The function returns quickly if no check is due.
+ */
 void store_check_outage(struct store *store, struct ms_instant now);
 
 /*
- * Returns why this member cannot serve current data, or MS_OUTAGE_NONE. The front ends then end and
- * reject the streams that need such data. During a halt, the store itself fails proposals,
- * reads and backups with STORE_HALTED.
+ * Returns the reason why this member cannot serve current data, or MS_OUTAGE_NONE. During an
+ * outage, the API front ends end the streams that need current data, and reject new ones. If
+ * storaged has stopped applying entries, the store itself fails proposals, reads and backups with
+ * STORE_HALTED.
  */
 enum ms_outage store_outage(const struct store *store);
 

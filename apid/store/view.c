@@ -39,7 +39,10 @@ void view_close(struct view *view)
         view->db = NULL;
     }
     ms_result_writer_fini(&view->result);
-    /* After a repair, the same revision can have different counts. */
+    /*
+     * Clear the cache of key counts. If the store is repaired, a range can hold a different number
+     * of keys at the same revision.
+     */
     memset(&view->scheduler.counts, 0, sizeof(view->scheduler.counts));
 }
 

@@ -21,7 +21,10 @@
 struct view {
     struct ms_memdb *db; /* NULL while the view is closed */
     struct ms_memdb_read *read;
-    /* epoch of the open engine file, from STORE_OPENED; changes whenever the file is replaced */
+    /*
+     * identifies the open engine file; storaged sends a new epoch in STORE_OPENED whenever it
+     * replaces the file
+     */
     uint64_t epoch;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
@@ -57,8 +60,8 @@ bool view_is_in_heap_index(const struct view *view);
 int view_meta(struct view *view, struct ms_store_meta *out);
 
 /*
- * Performs a read and adds its cost to *read_bytes. The done callback runs exactly once if this
- * function returns MS_OK, and does not run otherwise.
+ * Performs a read and adds the number of bytes scanned to *read_bytes. The done callback runs
+ * exactly once if this function returns MS_OK, and does not run otherwise.
  *
  * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Other errors
  * are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT. After MS_ECORRUPT, the file must not be

@@ -18,12 +18,15 @@
  */
 void v3_init(struct v3 *v3);
 
-/* Frees the state that has outlived its calls. Call it before store_destroy(). */
+/*
+ * Frees the state that ended Lock and Campaign calls left behind. Call this function before
+ * store_destroy().
+ */
 void v3_fini(struct v3 *v3);
 
 /*
- * Returns true while the keys of abandoned Lock and Campaign calls remain to be deleted, unless an
- * outage prevents that. A drain waits for the deletions.
+ * Returns true while keys that ended Lock and Campaign calls left behind still have to be deleted.
+ * A graceful shutdown waits for these deletions. Returns false if an outage prevents them.
  */
 bool v3_is_withdrawing(const struct v3 *v3);
 

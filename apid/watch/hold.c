@@ -1,11 +1,11 @@
 /*
- * Computes the oldest revision that the watches need, which automatic history compaction then
- * keeps. A watch needs the revision before its next event, because the previous values are read
- * there.
+ * Computes the oldest revision that the watches need, so that automatic history compaction keeps
+ * it. A watch needs the revision just before its next event, because the previous values of the
+ * changed keys are read at that revision.
  */
 #include "apid/watch/private.h"
 
-/* Interval between scans of the unsynced watches. */
+/* Interval for recomputing the oldest revision that unsynced (lagging) watches need. */
 #define SCAN_MS 250
 
 void hold_on_unsynced(struct watch *watch)
@@ -21,7 +21,10 @@ void hold_on_unsynced(struct watch *watch)
     }
 }
 
-/* Returns true unless the client has stopped reading the stream. */
+/*
+ * Returns true if the client is still reading the stream: the backlog was empty or changed within
+ * the last HOLD_STALL_MS.
+ */
 static bool is_making_progress(struct watch_stream *stream, struct ms_instant now)
 {
     const size_t backlog_bytes = stream_bytes(stream);

@@ -137,7 +137,10 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
     if (watch->is_unsynced || revision < watch->from || watch_ignores(watch, dispatch->event)) {
         return;
     }
-    /* If the previous value is gone, the history read reports the compaction to the watch. */
+    /*
+     * Make the watch read from history if the event cannot be queued or lacks a requested previous
+     * value. If that value was compacted, the history read reports the compaction to the watch.
+     */
     if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
     } else if (!add_event(dispatch, watch)) {
@@ -192,8 +195,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /* ---- reading new events ---- */
 
 /*
- * Marks all watches as unsynced (lagging), because compaction removed the revision that the hub was
- * reading. Each watch then reads history to find out whether it missed events.
+ * Marks all watches as unsynced (lagging), because compaction removed the revision from which new
+ * events were being read. Each watch then reads history to find out whether it missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {
@@ -242,7 +245,7 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * If all events of a revision have now been dispatched, queue the revision's messages first.
+     * If all events of a revision have now been dispatched, queue the messages with those events.
      * They must precede any progress notification for that revision.
      */
     if (page->next.revision > hub->open_revision) {
@@ -252,8 +255,8 @@ static void on_page(void *ctx, const struct store_result *result)
         hub->commit_at = ms_metrics_last_commit(ms_metrics_page_of(hub->options.metrics));
     }
     /*
-     * Never move the hub's position in the event history backward. A store that is being rebuilt
-     * can report an earlier position than before.
+     * Never move backward in the event history. A store that is being rebuilt can report an earlier
+     * position than the one already reached.
      */
     if (page->next.revision > hub->next.revision ||
         (page->next.revision == hub->next.revision && page->next.sub > hub->next.sub)) {
@@ -262,8 +265,8 @@ static void on_page(void *ctx, const struct store_result *result)
 }
 
 /*
- * Starts reading the next page of events. If the hub does not know its position in history yet, the
- * read fetches only the current revision.
+ * Starts reading the next page of new events. If the starting position in history is not known yet,
+ * the read fetches only the current revision.
  */
 static void read_next_page(struct watch_hub *hub)
 {
@@ -301,7 +304,7 @@ void watch_wait(struct watch_stream *stream)
 }
 
 /*
- * Cancels the hub's read of new events. The next event loop iteration starts a new read with
+ * Cancels the pending read of new events. The next event loop iteration starts a new read with
  * up-to-date parameters.
  */
 static void cancel_read(struct watch_hub *hub)

@@ -1,5 +1,6 @@
 /*
- * Internal interface of the watch hub. Each file calls only the files listed below it.
+ * Internal interface of the watch hub, which distributes events to all watches in this process.
+ * Each file calls only the files listed below it.
  *
  *   hub.c       reads new events once and dispatches them to the matching watches
  *   streams.c   stream life cycle and progress notifications
@@ -28,8 +29,8 @@
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
 /*
- * A stream may always hold this many unsent bytes, even if the limit on unsent data for all streams
- * is reached. Slow clients therefore cannot block a client that keeps reading.
+ * Every stream is allowed this many unsent bytes, even when the limit for all streams together is
+ * reached. Slow clients therefore cannot block a client that keeps reading.
  */
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
@@ -43,7 +44,10 @@
 /* Number of unsynced watches that can read history concurrently. */
 #define READERS 8
 
-/* A stream whose client reads nothing for this long no longer holds back history compaction. */
+/*
+ * If a client reads nothing from its stream for this long, the stream's watches no longer delay
+ * history compaction.
+ */
 #define HOLD_STALL_MS 120000
 
 /* Allocation size of a watch, including its key and range end. */
@@ -121,8 +125,9 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Links the watch into hub->unsynced or stream->parked. The node is in neither queue while
-     * history is being read for the watch.
+     * Node in hub->unsynced while the watch waits for a history reader, or in stream->parked while
+     * it waits for its client to read. The node is in neither queue while history is being read for
+     * the watch.
      */
     struct ms_queue_node node;
     struct watch *watch;
@@ -137,11 +142,14 @@ struct reader {
     struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* The events read so far, or NULL. */
-    /* Number of events at the start of `message` whose revisions have been read completely. */
+    /* Number of leading events in `message` that belong to completely read revisions. */
     size_t complete_count;
-    uint64_t last_revision; /* Revision of the last event read, which may be incomplete. */
-    uint64_t bare_revision; /* First revision read that lacked a previous value, or 0. */
-    bool sent_fragment;     /* True if a fragment of last_revision has already been queued. */
+    /* Revision of the last event that was read. More events of that revision might follow. */
+    uint64_t last_revision;
+    /* Revision of the first event for which the requested previous value was unavailable, or 0. */
+    uint64_t bare_revision;
+    /* True if a partial message with some events of last_revision has already been queued. */
+    bool sent_fragment;
 };
 
 struct watch_hub {
@@ -157,20 +165,20 @@ struct watch_hub {
     struct store_read_request read_request;
     bool is_reading;
     /*
-     * True once the hub knows the position in history from which to read new events (the `next`
-     * field).
+     * True once the `next` field is valid, so that new events can be read from that position in
+     * history.
      */
     bool is_ready;
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
     /*
-     * Time at which storaged wrote the newest ready-to-send events to the storage engine, or 0 if
+     * Time at which storaged wrote the newest of the queued events to the storage engine, or 0 if
      * no events are ready to send. Used to measure the delay of watch events.
      */
     struct ms_instant commit_at;
     /*
-     * The store's applied index at the hub's last read of events. If it is 0, the next read does
-     * not wait for new entries to be applied.
+     * The store's applied index when new events were last read. The next read waits for a later
+     * entry to be applied, unless this field is 0.
      */
     raft_index applied;
     /* Revision of the messages that are still being built, which are in hub->open. */
@@ -184,9 +192,12 @@ struct watch_hub {
     struct reader *large_reader;
     struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
-    /* Lower bound on the revisions that unsynced watches need, or UINT64_MAX. */
+    /*
+     * No unsynced watch needs a revision older than this one. UINT64_MAX if unsynced watches need
+     * no revision.
+     */
     uint64_t unsynced_hold;
-    struct ms_instant hold_scan_at; /* Time at which unsynced_hold is computed again. */
+    struct ms_instant hold_scan_at; /* Next time at which unsynced_hold is recomputed. */
 
     /*
      * All streams, in one queue per progress notification interval. Each queue is ordered by
@@ -223,8 +234,8 @@ static inline struct ms_key_range watch_range(const struct watch *watch)
 /* ---- hub.c ----------------------------------------------------------------------------------- */
 
 /*
- * Returns true if the hub has already started dispatching the events of revision `from`. A watch
- * that starts at that revision must read from history.
+ * Returns true if dispatching has already reached revision `from`. A watch that starts at that
+ * revision must then read from history.
  */
 static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 {
@@ -276,10 +287,12 @@ bool unsynced_has_work(const struct watch_hub *hub);
 
 /* ---- hold.c ---- */
 
-/* Holds the history of a watch that has just become unsynced. */
+/* Protects the revisions that a newly unsynced (lagging) watch needs from automatic compaction. */
 void hold_on_unsynced(struct watch *watch);
 
-/* Passes the oldest revision that the watches need to the store. */
+/*
+ * Tells the store the oldest revision that the watches need, so that automatic compaction keeps it.
+ */
 void hold_update(struct watch_hub *hub, struct ms_instant now);
 
 /* ---- messages.c ------------------------------------------------------------------------------ */
@@ -327,8 +340,8 @@ void messages_discard(struct watch_stream *stream, int64_t id);
 void stream_fail(struct watch_stream *stream);
 
 /*
- * Returns the stream's backlog: the bytes queued in the hub plus the bytes that the front end has
- * not written yet.
+ * Returns the stream's backlog in bytes: its queued messages, plus the output that the API front
+ * end has not written yet.
  */
 size_t stream_bytes(const struct watch_stream *stream);
 
@@ -342,7 +355,8 @@ void watches_init(struct watch_hub *hub);
 
 /*
  * Creates a watch and adds it to the lookup tables. Uses the requested id, or an unused id if
- * request->id is 0. Returns NULL if out of memory or at options.bytes_max.
+ * request->id is 0. Returns NULL if allocation fails or the memory limit for watches
+ * (options.bytes_max) is reached.
  */
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request);
 

@@ -112,16 +112,16 @@ void watch_stream_request_progress(struct watch_stream *stream)
     }
 }
 
-/* Returns the highest revision that the hub has completely dispatched. */
+/* Returns the highest revision whose events have all been dispatched to the synced watches. */
 static uint64_t dispatched_revision(const struct watch_hub *hub)
 {
     return hub->next.revision - 1;
 }
 
 /*
- * Returns true if the watch's start revision is beyond the next revision that the hub will
- * dispatch. Such a watch must get no progress notification. The client would resume from the
- * reported revision, and could get events that it has already received from another member.
+ * Returns true if the watch starts in the future, beyond the next revision to be dispatched. Such a
+ * watch must not get progress notifications. Its client would resume from the reported revision,
+ * which is too early, and could get events that it already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {
@@ -165,8 +165,8 @@ static void serve_progress_requests(struct watch_hub *hub)
 }
 
 /*
- * Queues progress notifications for a stream's watches. If the stream uses
- * WATCH_INTERVAL_CONFIGURED, only watches that received no events are notified.
+ * Queues progress notifications for a stream's watches. If the stream uses the configured interval
+ * (WATCH_INTERVAL_CONFIGURED), only idle watches are notified.
  */
 static void notify_progress(struct watch_stream *stream)
 {

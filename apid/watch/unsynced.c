@@ -150,7 +150,10 @@ static int collect_event(void *ctx, const struct ms_event *event)
     return rc;
 }
 
-/* Marks the reader's watch as synced, starting at revision `from`. */
+/*
+ * Marks the watch that this history reader serves as synced (up to date). The watch then receives
+ * new events directly, starting at revision `from`.
+ */
 static void mark_synced(struct reader *reader, uint64_t from)
 {
     struct watch *watch = reader->unsynced->watch;
@@ -187,8 +190,8 @@ static void on_compacted(struct reader *reader, uint64_t compact_revision)
 }
 
 /*
- * Marks the stream of the reader's watch as failed, and releases the history reader for other work.
- * The client must reconnect.
+ * Marks the stream that this history reader is serving as failed, and releases the reader for other
+ * work. The client must reconnect.
  */
 static void fail_reader(struct reader *reader)
 {
@@ -250,8 +253,8 @@ static void on_page(void *ctx, const struct store_result *result)
     reader->is_reading = false;
     if (result->status != STORE_OK && reader->sent_fragment) {
         /*
-         * The read failed after part of a revision was sent. Reading that revision again would send
-         * duplicate events.
+         * Fail the stream, because the read failed after part of a revision was sent. Reading that
+         * revision again would send duplicate events.
          */
         fail_reader(reader);
         return;
@@ -265,7 +268,10 @@ static void on_page(void *ctx, const struct store_result *result)
         on_compacted(reader, page->compact_revision);
         return;
     }
-    /* Events at the compact revision are readable, but their previous values are not. */
+    /*
+     * Report a compaction if a requested previous value is missing because of it. Events at the
+     * compact revision are readable, but their previous values are not.
+     */
     if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
         on_compacted(reader, page->compact_revision + 1);
         return;
@@ -364,8 +370,8 @@ static bool acquire_watch(struct reader *reader)
             return assign_reader(reader, unsynced);
         }
         /*
-         * The watch's stream reached its limit on unsent data while the watch was waiting for a
-         * history reader.
+         * Pause the watch. Its stream reached the limit on unsent data while the watch was waiting
+         * for a history reader.
          */
         enqueue(unsynced);
     }

@@ -62,8 +62,8 @@ enum watch_end {
 
 struct watch_calls {
     /*
-     * Called from watch_pump() once the hub knows the current revision, so that watches can be
-     * added; see watch_wait().
+     * Called from watch_pump() once the current revision is known and watches can be added. See
+     * watch_wait().
      */
     void (*on_ready)(void *ctx);
     void (*on_events)(void *ctx, const struct watch_message *message);
@@ -106,7 +106,9 @@ struct watch_stream {
     const struct watch_calls *calls;
     void *ctx;
     enum watch_interval_kind interval;
-    /* The hub ends the stream when an outage begins. The v3 API does this for all its calls itself.
+    /*
+     * If true, the stream is ended when this member stops being able to serve current data. The
+     * etcd v3 API does not need this flag, because it ends its own calls in that case.
      */
     bool ends_in_outage;
     /* ---- private to the hub ---- */
@@ -131,8 +133,9 @@ struct watch_stream {
     int64_t fragmented_id;
     struct ms_queue deferred;
     size_t queued_bytes; /* Total size of the messages not yet passed to the front end. */
-    struct ms_instant progressed_at; /* When the client was last known to be reading. */
-    size_t backlog_at_scan_bytes;    /* The backlog when progress was last checked. */
+    struct ms_instant progressed_at; /* Last time at which the client was known to be reading. */
+    /* Number of unsent bytes at the last check of whether the client is still reading. */
+    size_t backlog_at_scan_bytes;
     int64_t next_id;
     bool has_failed;
 };
@@ -150,9 +153,9 @@ void watch_stream_fini(struct watch_stream *stream);
 void watch_stream_drained(struct watch_stream *stream);
 
 /*
- * Requests a progress notification for the whole stream. Once every watch of the stream is synced,
- * on_progress is called with WATCH_ALL. The request is dropped if a watch starts in the future,
- * that is, beyond the next revision that the hub will dispatch.
+ * Requests a progress notification for the whole stream. Once every watch of the stream is synced
+ * (up to date), on_progress is called with WATCH_ALL. The request is dropped if any watch starts
+ * beyond the next revision to be dispatched.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -176,7 +179,10 @@ struct watch_request {
     unsigned flags;
 };
 
-/* Returns true if watches can be added. The hub is ready once it has read the current revision. */
+/*
+ * Returns true if watches can be added, which is the case once the store's current revision has
+ * been read.
+ */
 bool watch_is_ready(const struct watch_hub *hub);
 
 /*
@@ -202,11 +208,11 @@ bool watch_cancel(struct watch_stream *stream, int64_t id);
 
 /*
  * Returns the highest revision that this process has reported to any client. The value can increase
- * between any two calls.
+ * at any time, so two consecutive calls can return different values.
  */
 uint64_t watch_revision(const struct watch_hub *hub);
 
-/* Returns the oldest revision that can be read from history, as of the hub's last read. */
+/* Returns the oldest revision that can be read from history, as of the last read of new events. */
 uint64_t watch_oldest_revision(const struct watch_hub *hub);
 
 /* ---- hub life cycle and event loop ---- */
@@ -224,18 +230,20 @@ struct watch_options {
     size_t catch_up_bytes_max;
     /*
      * Returns true if more_bytes of additional output fit within the global limit on unsent data.
-     * If the output does not fit, the watches become unsynced and later catch up from history.
+     * Otherwise the affected watches stop receiving new events directly, and later catch up from
+     * history.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;
 };
 
 /*
- * Creates the hub. The objects that `options` points to are borrowed. Returns MS_ENOMEM on failure.
+ * Creates the watch hub, which distributes events to all watches. The objects that `options` points
+ * to are borrowed. Returns MS_ENOMEM on failure.
  */
 int watch_create(const struct watch_options *options, struct watch_hub **out, struct ms_err *err);
 
-/* Frees the hub without notifying any remaining streams. Accepts NULL. */
+/* Frees the watch hub without notifying any remaining streams. Accepts NULL. */
 void watch_destroy(struct watch_hub *hub);
 
 /* Starts shutdown. watch_send() then ends all current and future streams. */

@@ -6,23 +6,34 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-/* Memory for the processes themselves and their IPC rings, and the part of it for each apid. */
+/*
+ * Fixed memory for the processes and their IPC rings: BASE_BYTES for the node, plus APID_BYTES for
+ * each apid.
+ */
 #define BASE_BYTES (36 * MIB)
 #define APID_BYTES (12 * MIB)
 
-/* Memory that the engine's file needs in addition to its data; see storaged/memory/space.h. */
+/*
+ * Space that the memory engine's file needs in addition to its data; see storaged/memory/space.h.
+ */
 #define ENGINE_RESERVE_BYTES (16 * MIB)
 
-/* The buffers always hold this many requests of the maximum size. */
+/*
+ * However low the memory limit is, the budgets for requests and responses allow this many requests
+ * of the maximum size.
+ */
 #define LARGEST_REQUESTS_MIN 8
 
-/* Typical memory of a connection, including its socket buffers in the kernel. */
+/* Typical memory usage of a client connection, including its socket buffers in the kernel. */
 #define CONNECTION_BYTES (UINT64_C(64) << 10)
 
 /* Memory that storaged needs for a lease and its timer, including the tables that index them. */
 #define LEASE_BYTES 256
 
-/* Returns the memory that can be divided, or UINT64_MAX if there is no limit. */
+/*
+ * Returns the memory that remains for the storage engine, caches and buffers after the fixed
+ * overhead of the processes. Returns UINT64_MAX if the cgroup has no limit.
+ */
 static uint64_t divisible_bytes(const struct ms_config *config)
 {
     const uint64_t limit_bytes = config->cgroup_limit_bytes;
@@ -61,7 +72,10 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
         budget.rocks_write_buffer_bytes = MIN(MAX(all / 64, MIB), 16 * MIB);
     }
     if (config->cgroup_limit_bytes != 0) {
-        /* Half is left for installing a snapshot, or for the pages that readers keep in use. */
+        /*
+         * The memory engine's files can use up to twice file_bytes. The second half is reserved for
+         * installing a snapshot, or for old pages that readers still use.
+         */
         const uint64_t file_bytes = all / 3;
 
         budget.engine_files_bytes = 2 * file_bytes;

@@ -27,7 +27,7 @@
  */
 enum ms_link_kind {
     MS_LINK_API_RAFT = 1, /* apid <-> raftd: proposals and ReadIndex requests */
-    /* apid <-> storaged: results of proposals, waits for an applied index, and reads */
+    /* apid <-> storaged: proposal results, reads, and requests to wait for an applied index */
     MS_LINK_API_STORE = 2,
     MS_LINK_RAFT_LOG = 3, /* raftd <-> storaged's log thread: log appends and acks */
     /* raftd <-> storaged's main thread: applying entries, reading the log, and snapshots */
@@ -127,16 +127,17 @@ struct ms_propose {
 
 enum ms_reject_reason {
     MS_REJECTED_NO_LEADER = 1,
-    MS_REJECTED_NO_SPACE = 2, /* the log's disk is out of space */
+    MS_REJECTED_NO_SPACE = 2, /* the disk that holds the Raft log is full */
     MS_REJECTED_BUSY = 3,     /* too many uncommitted entries */
     MS_REJECTED_TOO_LARGE = 4,
     /*
-     * this node was removed from the cluster, so it will receive no result for the proposal or for
-     * any resent copy
+     * this node was removed from the cluster, so it will never receive a result, even if the
+     * proposal is resent
      */
     MS_REJECTED_REMOVED = 5,
-    MS_REJECTED_RETRY_LATER = 6, /* resend the proposal after the next PROPOSALS_LOST message */
-    MS_REJECTED_VERSION = 7,     /* the command is not valid in the current cluster version */
+    /* apid should resend the proposal after the next PROPOSALS_LOST message */
+    MS_REJECTED_RETRY_LATER = 6,
+    MS_REJECTED_VERSION = 7, /* the command is not valid in the current cluster version */
 };
 
 /*
@@ -180,7 +181,7 @@ struct ms_read_ready {
  * election or a broken connection. apid must resend all pending proposals with the same ids.
  */
 struct ms_proposals_lost {
-    raft_term term; /* current term, for logging only */
+    raft_term term; /* current Raft term; used only in diagnostic messages */
 };
 
 /* ---- raftd <-> storaged, log --------------------------------------------------------------- */
@@ -213,14 +214,15 @@ struct ms_hard_state {
 };
 
 /*
- * LOG_STATE: reports the durable state of the Raft log. It is the first message on every new
- * MS_LINK_RAFT_LOG link. The payload is the encoded membership (common/conf_state.h) as of the
- * applied index that the APPLY_STATE message reports.
+ * LOG_STATE: reports the durable state of the Raft log. It is the first message on every new link
+ * between raftd and storaged's log thread. The payload is the encoded membership
+ * (common/conf_state.h) at the state machine's applied index. APPLY_STATE reports that index.
  */
 struct ms_log_state {
     struct ms_hard_state hard_state;
     raft_index first_index;
-    raft_index last_index; /* first_index - 1 when the log is empty */
+    /* index of the last Raft log entry, or first_index - 1 if the log is empty */
+    raft_index last_index;
     raft_term last_term;
     raft_index snapshot_index;
     raft_term snapshot_term;
@@ -233,7 +235,10 @@ struct ms_log_state {
  * acknowledges them with one LOG_DURABLE.
  */
 struct ms_log_append {
-    /* sequence number of this log request; consecutive, starting at 1 on each new link */
+    /*
+     * sequence number of this request to storaged's log thread; starts at 1 on each new link and
+     * has no gaps
+     */
     uint64_t seq;
     struct ms_hard_state hard_state;
     raft_index first_index;
@@ -241,7 +246,7 @@ struct ms_log_append {
     uint32_t has_hard_state;
 };
 
-/* LOG_DURABLE: all log requests up to and including seq are on disk. */
+/* LOG_DURABLE: all writes to the Raft log up to and including sequence number `seq` are on disk. */
 struct ms_log_durable {
     uint64_t seq;
     raft_index last_index;
@@ -251,14 +256,16 @@ struct ms_log_durable {
 /*
  * LOG_CONF: durably records the membership that results from applying the entry at `index`. The
  * payload is that membership (common/conf_state.h). The message has a sequence number and is
- * acknowledged like LOG_APPEND. raftd sends the entry to the state machine only after the
- * acknowledgment, so a state machine rebuilt from the log finds every membership that it needs.
+ * acknowledged like LOG_APPEND. raftd waits for the acknowledgment before it sends the entry to the
+ * state machine. A state machine that is rebuilt from the log therefore finds every membership that
+ * it needs.
  *
- * The membership record is discarded if a later LOG_APPEND overwrites the entry at `index`. Two
- * rules apply: a record is written only for a committed configuration change, and every such change
- * gets a record, even if the change has no effect. The first rule makes the index of the newest
- * record a lower bound on the commit index. The second rule means that no configuration change
- * after that index has been applied yet.
+ * The record is discarded if a later LOG_APPEND overwrites the entry at `index`. Two rules apply:
+ *
+ *   - Only a committed configuration change gets a record. The index of the newest record is
+ *     therefore a lower bound on the commit index.
+ *   - Every committed configuration change gets a record, even one that has no effect. Therefore
+ *     no configuration change after the newest record has been applied yet.
  */
 struct ms_log_conf {
     uint64_t seq;
@@ -289,9 +296,10 @@ enum ms_log_space_level {
 };
 
 /*
- * LOG_SPACE: reports that the log's disk space level has changed, or that a write stall has started
- * or ended. If the level does not allow a proposal, raftd responds with MS_REJECTED_NO_SPACE.
- * During a write stall, commands that grow the store wait while storaged reclaims space.
+ * LOG_SPACE: reports a change in the level of free disk space for the Raft log, or the start or end
+ * of a write stall. raftd rejects a proposal with MS_REJECTED_NO_SPACE if the level is too low for
+ * that proposal. During a write stall, commands that grow the store wait while storaged reclaims
+ * space.
  */
 struct ms_log_space {
     uint32_t level; /* enum ms_log_space_level */
@@ -324,9 +332,9 @@ struct ms_apply_entries {
 };
 
 /*
- * APPLY_CONF: the payload is the membership that results from the entry at `index`. That entry
- * follows in the next APPLY_ENTRIES. storaged writes the entry's effect and the membership to the
- * storage engine atomically.
+ * APPLY_CONF: delivers the membership that results from the configuration change at `index`. The
+ * payload is that membership. The entry itself follows in the next APPLY_ENTRIES. storaged applies
+ * the entry and stores the membership in one atomic write.
  */
 struct ms_apply_conf {
     raft_index index;
@@ -399,28 +407,40 @@ struct ms_log_compacted {
  * Delivery is best effort.
  */
 struct ms_internal_proposal {
-    /* 1 for a state check, which a follower forwards and a quarantined member may propose */
+    /*
+     * 1 if any member can propose the command, even a follower or a member whose state has
+     * diverged; used for state checks
+     */
     uint32_t from_any_member;
-    uint32_t may_forward; /* 1 if a follower forwards the command, unless it is quarantined */
+    /*
+     * 1 if a follower should forward the command to the leader; ignored on a member whose state has
+     * diverged
+     */
+    uint32_t may_forward;
 };
 
 /*
- * STATE_STATUS: reports the consequences of the state checks. The payload is the ids of the members
- * that have diverged. The message is sent on every change, and is repeated while any field is
- * nonzero. All fields are zero on a new link.
+ * STATE_STATUS: tells raftd the outcome of the state checks, which compare hashes of the members'
+ * states. The payload lists the ids of the members whose state has diverged. The message is sent on
+ * every change, and is repeated while any field is nonzero. On a new link, all fields start as
+ * zero.
  */
 struct ms_state_status {
-    /* if not 0, raftd asks the leader for a snapshot with at least this index */
+    /*
+     * if not 0, this member's state needs repair, and raftd asks the leader for a snapshot at this
+     * index or later
+     */
     raft_index repair_index;
-    uint32_t is_quarantined; /* 1 if this member's state is wrong, so that it must not lead */
+    /* 1 if this member's state has diverged, in which case the member must not be the leader */
+    uint32_t is_quarantined;
     uint32_t diverged_count;
 };
 
 /*
- * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses the session id, and
- * several sessions may be open. If no snapshot includes the entry at min_index, storaged first
- * creates a new snapshot. min_index exists because a new member cannot start from a snapshot taken
- * before the member was added.
+ * SNAP_OPEN: opens the newest snapshot for sending to a follower. Each open snapshot is a session,
+ * whose id raftd chooses. Several sessions can be open at once. If no snapshot includes the entry
+ * at min_index, storaged first creates a new snapshot. min_index exists because a new member cannot
+ * start from a snapshot taken before the member was added.
  *
  * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
  * snapshot stays readable until SNAP_CLOSE or until the link closes. While the session is open, the
@@ -462,8 +482,8 @@ struct ms_snap_data {
     uint64_t session;
     uint64_t offset;
     /*
-     * After MS_OK or MS_ERANGE, the snapshot session stays open. MS_EIO, MS_ECORRUPT and MS_ENOENT
-     * (unknown session) end the session.
+     * After MS_OK or MS_ERANGE, the snapshot stays open for reading. After MS_EIO, MS_ECORRUPT or
+     * MS_ENOENT (unknown session id), the snapshot is no longer open.
      */
     int32_t status;
     uint32_t pad;
@@ -474,9 +494,9 @@ struct ms_snap_close {
 };
 
 /*
- * SNAP_REVERIFY: a member reported this session's snapshot as corrupt. storaged verifies the file
- * while the session continues. If the file is corrupt, further reads fail, and new sessions get a
- * different snapshot.
+ * SNAP_REVERIFY: asks storaged to verify an open snapshot that the receiving member reported as
+ * corrupt. The snapshot stays readable during the verification. If the file is corrupt, further
+ * reads fail, and later SNAP_OPEN requests get a different snapshot.
  */
 struct ms_snap_reverify {
     uint64_t session;
@@ -550,9 +570,9 @@ struct ms_apply_snapshot {
 
 /*
  * STORE_OPENED: the first message from storaged on every new link to apid. It is sent again
- * whenever the storage engine's file is replaced. The payload is the directory of the memory
- * engine. If there is no payload, apid must read through STORE_GET and STORE_READ. Reads that skip
- * ReadIndex must wait until the applied index reaches read_floor.
+ * whenever the storage engine's file is replaced. The payload is the path of the directory that
+ * holds the memory engine's files. If there is no payload, apid must read through STORE_GET and
+ * STORE_READ. Reads that skip ReadIndex must wait until the applied index reaches read_floor.
  */
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */
@@ -590,7 +610,11 @@ struct ms_wait_done {
 struct ms_store_space {
     uint32_t memory_full;
     uint32_t alarms; /* bit set of the active alarm kinds (MS_ALARM_BIT, common/kv/alarm.h) */
-    uint32_t halt;   /* enum ms_outage (common/outage.h): why storaged has stopped applying, or 0 */
+    /*
+     * enum ms_outage (common/outage.h): the reason why storaged has stopped applying Raft log
+     * entries, or 0
+     */
+    uint32_t halt;
     uint32_t leases_full; /* 1 if this node has no memory for more leases */
 };
 
@@ -655,8 +679,8 @@ struct ms_store_read {
     union {
         struct {
             /*
-             * page size limit of a range read (get.page_bytes); sent here because the encoded
-             * operation does not include this field
+             * size limit for one page of a range read; a separate field, because the encoded
+             * operation omits get.page_bytes
              */
             uint64_t page_bytes;
         } op;

@@ -67,9 +67,9 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    struct ms_err *err)
 {
     /*
-     * Maps each descriptor of a link's left end to its purpose at the right end. One end's incoming
-     * ring is the other end's outgoing ring, and the two wakeup eventfds are swapped in the same
-     * way.
+     * For each descriptor of a link's left end, gives the matching descriptor of the right end. One
+     * end's incoming ring is the other end's outgoing ring, and the two wakeup eventfds are swapped
+     * in the same way.
      */
     static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,
@@ -123,8 +123,8 @@ out:
 }
 
 /*
- * Returns true if this kind of link connects a process with self_role to a process with the peer's
- * role.
+ * Returns true if this kind of link can connect a process of self_role to a process of
+ * info->peer_role.
  */
 static bool roles_match(const struct ms_link_info *info, enum ms_role self_role)
 {

@@ -34,7 +34,11 @@ enum ms_alarm_action {
 #define MS_ALARM_ACTION_MAX MS_ALARM_DEACTIVATE
 
 struct ms_alarm {
-    uint64_t member; /* as in etcd, this id is not required to belong to a cluster member */
+    /*
+     * id of the member that the alarm is for; as in etcd, the id need not belong to an actual
+     * member
+     */
+    uint64_t member;
     uint64_t kind;
 };
 

@@ -1,5 +1,6 @@
 /*
- * The cache is a small array that is searched linearly. A search costs less than reading a page.
+ * The count cache is a small array that is searched linearly. The search is cheap compared with
+ * reading one page of keys.
  */
 #include "common/kv/count_cache.h"
 
@@ -10,7 +11,10 @@
 #include "common/err.h"
 #include "common/kv/incremental_scan.h"
 
-/* Limit on the history that is read to bring a count up to date. See MS_KEY_COST_BYTES. */
+/*
+ * Limit on the bytes of history that are read to bring a cached key count up to date. Each change
+ * adds a fixed cost; see MS_KEY_COST_BYTES.
+ */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 
 struct ms_range_id ms_range_id_of(const struct ms_key_range *range)
@@ -19,7 +23,7 @@ struct ms_range_id ms_range_id_of(const struct ms_key_range *range)
     crypto_generichash_state state;
     struct ms_range_id id;
 
-    /* These calls fail only for an invalid hash length. */
+    /* The crypto_generichash functions fail only if the hash length is invalid. */
     (void)crypto_generichash_init(&state, NULL, 0, sizeof(id.hash));
     (void)crypto_generichash_update(&state, (const uint8_t *)&key_bytes, sizeof(key_bytes));
     (void)crypto_generichash_update(&state, range->key, range->key_bytes);
@@ -80,10 +84,10 @@ void ms_count_cache_remove(struct ms_count_cache *cache, const struct ms_range_c
     }
 }
 
-/* The state of applying history to a count. */
+/* State for bringing a cached key count up to date by replaying later changes from history. */
 struct update {
     const struct ms_key_range *range;
-    uint64_t revision; /* the last revision to apply */
+    uint64_t revision; /* the revision up to which changes are replayed, inclusive */
     uint64_t keys;
     size_t cost_bytes;
 };

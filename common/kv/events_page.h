@@ -38,8 +38,8 @@ int ms_events_page_write(const struct ms_kv_reader *reader, const struct ms_even
                          struct ms_result_writer *writer, struct ms_events_page *out);
 
 /*
- * Decodes a page and calls emit for each event. Returns MS_ECORRUPT, without calling emit, if the
- * page is malformed. Stops at the first error from emit and returns it.
+ * Decodes a page of events and calls `emit` for each event. If the page is malformed, returns
+ * MS_ECORRUPT without calling `emit`. If `emit` returns an error, stops and returns that error.
  */
 int ms_events_page_read(const uint8_t *body, size_t len_bytes, ms_event_emit *emit, void *ctx,
                         struct ms_events_page *out);

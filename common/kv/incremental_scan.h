@@ -20,13 +20,14 @@ struct ms_incremental_scan {
     struct ms_store_meta meta; /* store metadata at the start of the scan's current step */
     size_t allowed_bytes;
     /*
-     * bytes scanned in the current step; may exceed the step's byte budget by the cost of one key
+     * bytes scanned in the current step of the scan; can exceed the step's limit by the cost of one
+     * key
      */
     size_t cost_bytes;
     uint64_t revision; /* revision at which all steps of the scan read; 0 before the first step */
     /*
-     * length of the key in `last`, which is the key at which walk() reached the step's byte limit
-     * and paused; 0 if walk() is not paused
+     * length of `last`, the key at which walk() paused because it reached the byte limit; 0 if
+     * walk() is not paused
      */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
@@ -36,9 +37,9 @@ struct ms_incremental_scan {
 void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
- * Starts a step with a budget of allowed_bytes, and sets *out to the reader to use for that step.
- * That reader holds pointers to `scan` and to the context of `inner`. Reading history counts toward
- * the budget but never pauses, so the visitor must limit it.
+ * Starts one step of the scan, with a budget of allowed_bytes. Sets *out to the reader to use for
+ * that step. That reader holds pointers to `scan` and to the context of `inner`. A history read
+ * counts toward the budget but never pauses, so its visitor callback must stop the read in time.
  *
  * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
  * errors from `inner` are passed on.

@@ -6,8 +6,9 @@
 #include "common/kv/range_private.h"
 
 /*
- * The next page of a listing starts after the last key of the previous page, or repeats that key.
- * The range whose count is cached therefore begins at one of this many first keys of the page.
+ * Number of keys at the start of a page for which the count cache is searched. A client starts its
+ * next page either after the previous page's last key or at that key. The cached range therefore
+ * begins at the first or second key of the new page.
  */
 #define CACHED_START_KEYS 2
 
@@ -16,7 +17,7 @@ static uint64_t read_revision(const struct query *query)
     return query->op->get.revision != 0 ? query->op->get.revision : query->summary.revision;
 }
 
-/* Returns the part of the requested range that begins at a key. */
+/* Returns the part of the requested range from `key` onward. */
 static struct ms_key_range range_from(const struct query *query, const uint8_t *key,
                                       size_t key_bytes)
 {
@@ -27,7 +28,10 @@ static struct ms_key_range range_from(const struct query *query, const uint8_t *
     return range;
 }
 
-/* Looks for a cached count of the range that begins at kv, which has not been counted yet. */
+/*
+ * Searches the count cache for the number of keys from kv to the end of the range. Call this
+ * function before counting kv.
+ */
 static void find_cached_count(struct ordered *ordered, const struct ms_kv *kv)
 {
     const struct query *query = ordered->query;
@@ -41,7 +45,10 @@ static void find_cached_count(struct ordered *ordered, const struct ms_kv *kv)
     }
 }
 
-/* Counts a key. If it is the first key beyond the limit, notes that the next page begins there. */
+/*
+ * Adds a key to the range's count. If it is the first key beyond the request's limit, records it as
+ * the start of the next page.
+ */
 static void count_key(struct ordered *ordered, const struct ms_kv *kv)
 {
     struct query *query = ordered->query;
@@ -75,12 +82,19 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
         if (!emit_key(query, kv)) {
             return false;
         }
-        /* With a filter, only a further match shows that the limit omitted keys. */
+        /*
+         * Continue while the limit allows more keys. With a filter, continue even at the limit, to
+         * find out whether another key matches.
+         */
         if (limit_remaining(query) > 0 || ms_range_filter_is_set(filter)) {
             return true;
         }
     } else if (query->options.counts == NULL) {
-        return true; /* A second scan would change the scan count; see MS_RANGE_SORT_BYTES. */
+        /*
+         * Count the remaining keys in this scan. A second scan would count toward the state
+         * machine's limit on scans; see MS_RANGE_SORT_BYTES.
+         */
+        return true;
     }
     memcpy(ordered->last, kv->key, kv->key_bytes);
     ordered->last_bytes = kv->key_bytes;
@@ -110,7 +124,10 @@ static int use_cached_count(struct ordered *ordered)
     return rc == MS_ENOENT ? MS_OK : rc;
 }
 
-/* Replaces the cached count of this page with that of the next page, if one follows. */
+/*
+ * Removes the cached key count that this page used. If another page follows, caches the number of
+ * keys from that page onward.
+ */
 static void update_count_cache(const struct ordered *ordered)
 {
     const struct query *query = ordered->query;

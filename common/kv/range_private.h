@@ -12,25 +12,36 @@ struct query {
     const struct ms_kv_reader *kv_reader;
     const struct ms_op *op;
     struct ms_range_options options;
-    int rc; /* first error from emit or from buffering */
+    int rc; /* first error from the emit callback or from buffering keys */
     struct ms_range_summary summary;
     uint64_t matched;    /* number of keys that matched the filters */
     uint64_t page_bytes; /* size of the keys and values emitted for a page */
 };
 
 /*
- * A read in key order. The first scan ends once the result is complete. A second scan counts the
- * keys after it without reading their values, unless the count cache knows their number.
+ * State of a range read in key order. The first scan ends once it has found all keys to return. A
+ * second scan counts the remaining keys without reading their values, unless the count cache
+ * already has their number.
  */
 struct ordered {
     struct query *query;
-    uint64_t total;               /* number of keys in the range if it is known, otherwise 0 */
-    struct ms_range_count cached; /* count from the key `start` on; cached.keys is 0 if none */
+    uint64_t total; /* number of keys in the range if it is known, otherwise 0 */
+    /*
+     * cached number of keys from the key `start` to the end of the range; cached.keys is 0 if the
+     * cache had no entry
+     */
+    struct ms_range_count cached;
     uint64_t keys_before_start;
-    struct ms_range_id next;   /* the range from the first key beyond the limit on */
-    uint64_t keys_before_next; /* 0 until `next` is set */
+    /*
+     * id of the range that remains for the next page, which starts at the first key beyond the
+     * limit
+     */
+    struct ms_range_id next;
+    /* number of keys in the range before the next page; 0 until `next` is set */
+    uint64_t keys_before_next;
     size_t start_bytes;
-    size_t last_bytes; /* 0 until the first scan has ended at the key `last` */
+    /* length of `last`, the key at which the first scan ended; 0 until that scan has ended */
+    size_t last_bytes;
     uint8_t start[MS_KEY_BYTES_MAX];
     uint8_t last[MS_KEY_BYTES_MAX];
 };
@@ -52,7 +63,7 @@ static inline uint64_t limit_remaining(const struct query *query)
     return limit == 0 ? UINT64_MAX : limit - query->summary.emitted;
 }
 
-/* Emits one key. Returns false if emit failed. */
+/* Passes one key to the emit callback. Returns false if the callback failed. */
 static inline bool emit_key(struct query *query, const struct ms_kv *kv)
 {
     struct ms_kv output = *kv;
@@ -66,8 +77,8 @@ static inline bool emit_key(struct query *query, const struct ms_kv *kv)
 }
 
 /*
- * Runs or resumes a read in key order. Returns an error from the ms_kv_reader, such as MS_EAGAIN.
- * An error from emit is stored in the query.
+ * Runs or resumes a range read in key order. Returns MS_OK or an error from the ms_kv_reader, such
+ * as MS_EAGAIN. An error from the emit callback is stored in ordered->query->rc instead.
  */
 int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds);
 

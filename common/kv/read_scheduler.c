@@ -12,8 +12,8 @@
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * When the reads other than the oldest together hold 1/HELD_SHARE of the largest result, only the
- * oldest read runs.
+ * Limits the memory of queued reads. Only the oldest read runs once the other reads together use
+ * 1/HELD_SHARE of the maximum result size.
  */
 #define HELD_SHARE 4
 

@@ -27,7 +27,8 @@ struct ms_long_read {
      * the buffer
      */
     struct ms_result_writer result;
-    enum ms_result_code code; /* valid once the read is done; see ms_op_read() */
+    /* the read's result code, valid once the read is done; see ms_op_read() */
+    enum ms_result_code code;
     /* The remaining fields are private to the scheduler. */
     struct ms_queue_node age_node;
     struct ms_queue_node round_robin_node;

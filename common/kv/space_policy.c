@@ -1,7 +1,7 @@
 /*
- * Determines whether a command could increase the size of the store. For a transaction, the check
- * allocates memory and decodes all operations, so callers should run the check only when disk space
- * is low.
+ * Determines whether a command could increase the size of the store. Checking a transaction is
+ * expensive, because all its operations must be allocated and decoded. Callers should therefore
+ * check only when disk space is low.
  */
 #include "common/kv/space_policy.h"
 

@@ -25,13 +25,19 @@
 #define MS_CHECK_MEMBER_BYTES 24
 #define MS_CHECK_BYTES_MAX    (MS_CHECK_HEADER_BYTES + MS_STATUS_MEMBERS_MAX * MS_CHECK_MEMBER_BYTES)
 
-/* The hash that a member reports if it cannot read its own state. It agrees with no hash. */
+/*
+ * The hash that a member reports if it cannot read its own state. It never counts as matching
+ * another hash.
+ */
 #define MS_CHECK_UNREADABLE 0
 
 enum ms_check_flag {
     MS_CHECK_VOTER = 1,
-    MS_CHECK_REPORTED = 2, /* the hash is valid */
-    /* the state came from another member's snapshot, and no check has confirmed it since */
+    MS_CHECK_REPORTED = 2, /* the member has reported its hash for this state check */
+    /*
+     * the member's state was copied from another member's snapshot, and no state check has
+     * confirmed it since
+     */
     MS_CHECK_COPY = 4,
     MS_CHECK_DIVERGED = 8, /* the member failed its last conclusive check, or entered quarantine */
 };
@@ -40,26 +46,37 @@ struct ms_check_member {
     node_id id;
     uint64_t hash;
     uint32_t flags;
-    uint32_t cpu_ms; /* CPU time of the member's last reported hash, which paces the checks */
+    /*
+     * CPU time that the member needed for its last hash; slower hashing makes state checks less
+     * frequent
+     */
+    uint32_t cpu_ms;
 };
 
 struct ms_check {
     raft_index round;
-    bool disputed; /* the voters disagreed, and no majority settled the disagreement */
+    /*
+     * true if the voters reported different hashes, and no majority established which hash is
+     * correct
+     */
+    bool disputed;
     size_t count;
     struct ms_check_member members[MS_STATUS_MEMBERS_MAX];
 };
 
-/* Returns true if an encoded check can have this length. Any bytes of such a length are valid. */
+/*
+ * Returns true if len_bytes is a valid length for an encoded state check. The content needs no
+ * further validation.
+ */
 bool ms_check_length_is_valid(size_t len_bytes);
 
-/* Encodes a check that has at least one member, and returns the length. */
+/* Encodes a state check, which must list at least one member. Returns the encoded length. */
 size_t ms_check_encode(const struct ms_check *check, uint8_t dst[MS_CHECK_BYTES_MAX]);
 
-/* Decodes a check. len_bytes must be valid according to ms_check_length_is_valid(). */
+/* Decodes a state check. len_bytes must have passed ms_check_length_is_valid(). */
 void ms_check_decode(const uint8_t *data, size_t len_bytes, struct ms_check *out);
 
-/* Returns the position of a member in the check, or check->count if it is not listed. */
+/* Returns the index of a member in check->members, or check->count if the member is not listed. */
 size_t ms_check_find(const struct ms_check *check, node_id id);
 
 #endif

@@ -1,10 +1,10 @@
 /*
  * Batches the commands from the apids and proposes them to the Raft core.
  *
- * Each time raftd wakes up, it copies the waiting commands out of the shared rings once and
- * proposes them as a single batch. A batch stays pending if there is no leader or there is too much
- * uncommitted data. Once the batch is full, further commands wait in the rings, which applies
- * backpressure to the apids.
+ * Each time raftd wakes up, it copies the waiting commands out of the IPC rings and proposes them
+ * as a single batch. A batch stays pending if there is no leader or there is too much uncommitted
+ * data. Once the batch is full, further commands wait in the rings, which applies backpressure to
+ * the apids.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_H
 #define METASTORE_RAFTD_API_PROPOSALS_H
@@ -58,13 +58,17 @@ bool proposals_is_full(const struct proposals *proposals);
 bool proposals_is_empty(const struct proposals *proposals);
 
 /*
- * Copies a command into private memory, so that it can be checked before proposals_add(). Returns
- * the copy, which is valid until the next call, or NULL if memory is exhausted.
+ * Copies a command out of shared memory, so that it can be checked safely before proposals_add().
+ * Returns the copy, or NULL if memory is exhausted. The copy is valid until this function is called
+ * again.
  */
 const uint8_t *proposals_stage(struct proposals *proposals, const uint8_t *command,
                                size_t len_bytes);
 
-/* Adds the command that was staged last to the batch, which must not be full. */
+/*
+ * Adds the command from the last proposals_stage() call to the batch of proposals. The batch must
+ * not be full.
+ */
 void proposals_add(struct proposals *proposals, struct api_client_ref from,
                    const struct ms_propose *propose, size_t len_bytes);
 

@@ -63,7 +63,10 @@ static bool is_reason(uint8_t number)
     case MS_REJECTED_TOO_LARGE:
     case MS_REJECTED_RETRY_LATER:
         return true;
-    /* Invalid in a peer message: a node sends these reasons only to its own apids. */
+    /*
+     * These rejection reasons are invalid in a peer message, because a node sends them only to its
+     * own apids.
+     */
     case MS_REJECTED_VERSION:
     case MS_REJECTED_REMOVED:
         break;

@@ -2,9 +2,9 @@
  * Queue of linearizable reads that are waiting for a read index (Raft thesis 6.4).
  *
  * All waiting reads share one ReadIndex request to the core. Requests are resent when the leader
- * changes, because their responses might have been lost. The result of a later request also
- * completes all earlier requests. This is safe because a later read index is never lower than an
- * earlier read index.
+ * changes, because their responses might have been lost. The result of one request also completes
+ * all earlier requests. This is safe, because a later read index is never lower than an earlier
+ * one, so it covers every write that the earlier reads must see.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H
@@ -30,7 +30,8 @@ struct read_waiter {
     /* The apid that sent the request. Set only for a request from an apid. */
     struct api_client_ref from;
     bool admin;
-    bool local; /* True for the read that raftd itself requests; see read_queue_add_local(). */
+    /* True if raftd requested this read index for its own use; see read_queue_add_local(). */
+    bool local;
     uint64_t request;
     uint64_t deadline_ns;
     /* Sequence number of the ReadIndex request that covers this read, or 0 if none was sent yet. */
@@ -40,7 +41,11 @@ struct read_waiter {
 struct read_queue {
     struct read_waiter waiters[READ_QUEUE_MAX];
     size_t count;
-    uint64_t requester_id; /* Identifies this raftd's ReadIndex requests in the cluster. */
+    /*
+     * Id that distinguishes this raftd's ReadIndex requests from those of other raftd processes in
+     * the cluster.
+     */
+    uint64_t requester_id;
     uint64_t last_seq;
     struct ms_instant sent_at;
     /*
@@ -78,7 +83,7 @@ void read_queue_add_local(struct read_queue *queue);
 void read_queue_reset_local(struct read_queue *queue);
 
 /*
- * Sends one ReadIndex request to the core for all reads that are not yet covered by a request. If
+ * Sends one ReadIndex request to the Raft core for all queued reads that have no request yet. If
  * there is no leader, the reads stay queued. Returns MS_OK or MS_ENOMEM.
  */
 int read_queue_submit(struct read_queue *queue, struct raft *raft, struct ms_instant now);
@@ -92,8 +97,9 @@ void read_queue_retry(struct read_queue *queue);
 void read_queue_retry_after(struct read_queue *queue, struct ms_instant now, uint64_t limit_ms);
 
 /*
- * Completes the reads that were waiting for this ReadIndex result. A nonzero `reason` means that
- * this node cannot catch up to the read index. The reads are then rejected with that reason.
+ * Completes the reads that were waiting for this ReadIndex result. If this node cannot catch up to
+ * the read index, the caller passes a nonzero `reason`, and the reads are rejected with that
+ * reason.
  */
 void read_queue_complete(struct read_queue *queue, const struct raft_read_state *state,
                          uint32_t reason, struct api_clients *clients);

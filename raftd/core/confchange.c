@@ -302,8 +302,8 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 
 /*
  * Enters a joint configuration while restoring a stored configuration. The incoming voter set
- * starts as a copy of the outgoing voters, so those voters are first removed from the incoming set.
- * The incoming voters, the learners and the future learners (learners_next) are then added.
+ * starts as a copy of the outgoing set, so this function first removes those voters from it. It
+ * then adds the stored incoming voters, learners and future learners (learners_next).
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

@@ -22,16 +22,16 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
                       const struct raft_change *changes, size_t count, const char **reason);
 
 /*
- * Enters a joint configuration. The current voters become the outgoing half, and the changes are
- * applied to the incoming half. If auto_leave is set, the leader later leaves the joint
+ * Enters a joint configuration. The current voters become the outgoing voter set, and the changes
+ * are applied to the incoming voter set. If auto_leave is true, the leader later leaves the joint
  * configuration automatically.
  */
 int confchange_enter_joint(struct tracker *tracker, raft_index last_index, bool auto_leave,
                            const struct raft_change *changes, size_t count, const char **reason);
 
 /*
- * Leaves a joint configuration. Drops the outgoing half and turns the members in learners_next into
- * learners.
+ * Leaves a joint configuration. Drops the outgoing voter set and turns the members in learners_next
+ * into learners.
  */
 int confchange_leave_joint(struct tracker *tracker, const char **reason);
 /*

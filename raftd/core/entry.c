@@ -5,8 +5,8 @@
  *
  *     tag, term (varint)    tag, index (varint)    [tag, type]    [tag, length (varint), data]
  *
- * The type field is present for configuration changes and for the placeholders that replace
- * rejected changes. Configuration changes are also encoded as protobuf (tags in hex):
+ * The type field is present for configuration changes and for the empty entries that replace
+ * rejected configuration changes. Configuration changes are also encoded as protobuf (tags in hex):
  *
  *     one change            10 type  18 id  [22 length context]
  *     list of changes       08 transition  { 12 length { 08 type  10 id } }  [1a length context]
@@ -164,8 +164,8 @@ int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_
     int rc = raft_conf_change_encode(change, NULL, 0, &entry.len_bytes);
 
     /*
-     * No output buffer was given, so MS_ERANGE is the expected result. It means that the
-     * configuration change is valid and that len_bytes is its size.
+     * MS_ERANGE is expected, because no output buffer was given. It means that the configuration
+     * change is valid and that len_bytes is its encoded size.
      */
     if (rc == MS_ERANGE) {
         rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);

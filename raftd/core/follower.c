@@ -192,8 +192,8 @@ static void forget_leader(struct raft *raft)
 {
     if (raft->options.read_mode == RAFT_READ_LEASE) {
         /*
-         * Do not forget the leader. Lease-based reads are safe only if this node does not vote for
-         * another candidate during the lease.
+         * Ignore the request to forget the leader. Lease-based reads are safe only if this node
+         * does not vote for another candidate during the leader's lease.
          */
         core_log(raft, ERROR, "ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
         return;

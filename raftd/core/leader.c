@@ -1,5 +1,5 @@
 /*
- * Message handling for the leader, for messages of the current term.
+ * Handles the messages of the current term while this node is the leader.
  */
 #include <assert.h>
 
@@ -141,10 +141,10 @@ static void append_rejected(struct raft *raft, struct progress *progress,
              raft->id, message->reject_hint, message->log_term, message->from, message->index);
     if (message->log_term > 0) {
         /*
-         * The peer's entry at the index in its rejection hint has the term log_term, and the peer's
-         * earlier entries have no higher term. The leader's entries with a higher term therefore
-         * cannot match, and the next probe skips them all. As a result, at most one probe per term
-         * is needed (Raft 5.3).
+         * The peer's rejection contains a hint: a log index, and the term of the peer's entry at
+         * that index (log_term). None of the peer's earlier entries has a term above log_term, so
+         * the leader's entries with a higher term cannot match. The next probe skips all of those
+         * entries. As a result, at most one probe per term is needed (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -171,8 +171,8 @@ static void advance_progress(struct raft *raft, struct progress *progress, raft_
         break;
     case RAFT_PROGRESS_SNAPSHOT:
         /*
-         * Resume replication if the leader's log has the entries after the peer's match index,
-         * regardless of which snapshot the peer installed.
+         * Resume replication if the leader's log still contains the entries after the peer's match
+         * index. It does not matter which snapshot the peer installed.
          */
         if (progress->match + 1 >= raftlog_first_index(&raft->log)) {
             char buffer[PROGRESS_TEXT_MAX];
@@ -193,8 +193,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore an acknowledgment that does not advance the match index, unless the peer is in the
-     * probe state and confirms its current match index.
+     * Ignore an acknowledgment that does not advance the match index. The exception is a peer in
+     * the probe state that confirms its current match index.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -376,8 +376,8 @@ static int step_member_message(struct raft *raft, const struct raft_message *mes
         transfer_leader(raft, progress);
     }
     /*
-     * Ignore late vote responses. No other leader can exist in this term, so messages from a leader
-     * need no handling.
+     * Ignore late vote responses. Also ignore message types that only a leader sends, because no
+     * other leader can exist in this term.
      */
     return MS_OK;
 }

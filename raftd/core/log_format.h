@@ -31,7 +31,10 @@ void core_format_hex(struct text *text, uint64_t number);
 /* Appends a configuration, such as "voters=(1 2)&&(1) learners=(3) autoleave". */
 void core_format_conf(struct text *text, const struct raft_conf_state *conf);
 
-/* A log callback and the minimum level that it receives. */
+/*
+ * The callback that writes diagnostic log lines, and the minimum level of the lines that it
+ * receives.
+ */
 struct logger {
     void (*write)(void *ctx, enum raft_log_level level, const char *line);
     void *ctx;

@@ -7,8 +7,8 @@
 #include "raftd/core/core.h"
 
 /*
- * Frees the inflight windows (records of unacknowledged MsgApps) that the new configuration,
- * `next`, no longer uses.
+ * Frees the inflight windows that the new configuration, `next`, no longer uses. An inflight window
+ * tracks the unacknowledged MsgApps to one member.
  */
 static void free_unused_windows(struct raft *raft, const struct tracker *next)
 {
@@ -58,10 +58,7 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /*
-         * The new configuration has a different quorum, and that quorum has advanced the commit
-         * index.
-         */
+        /* The commit index has advanced, because the new configuration has a different quorum. */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {
@@ -77,7 +74,10 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
     }
 }
 
-/* Allocates an inflight window for every member of `next` that has none. */
+/*
+ * Allocates an inflight window for every member of the new configuration, `next`, that has none. An
+ * inflight window tracks the unacknowledged MsgApps to one member.
+ */
 static int reserve_windows(struct raft *raft, struct tracker *next)
 {
     const struct raft_alloc *alloc = &raft->options.alloc;

@@ -149,7 +149,7 @@ int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *e
         return MS_ENOMEM;
     }
     core_block_append(block, entries, count);
-    /* The slice takes over the block's initial reference. */
+    /* The new block starts with one reference, and the slice takes ownership of that reference. */
     *out = (struct raft_slice){.block = block, .entries = block->entries, .count = count};
     return MS_OK;
 }
@@ -220,10 +220,10 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * The allocation that holds the array message_list.items. When the array changes owner, only the
- * pointer to the items is passed on. The owner may be the message queue, a struct raft_ready, or a
- * message's list of responses. The capacity is therefore stored just before the items, so that any
- * owner can grow or free the array.
+ * A message array together with its capacity. message_list.items points to the items in this
+ * struct. The array can be owned by the message queue, by a struct raft_ready, or by a message's
+ * list of responses. A new owner receives only the pointer to the items. The capacity is therefore
+ * stored just before the items, where any owner can find it to grow or free the array.
  */
 struct message_array {
     size_t capacity;

@@ -1,9 +1,9 @@
 /*
  * Queues outgoing messages.
  *
- * A node must still honor its votes and append acknowledgments after a crash (Raft thesis 3.8), so
- * vote responses and append acknowledgments are held until the pending writes are durable. All
- * other messages can be sent immediately.
+ * A node must still honor its votes and append acknowledgments after a crash (Raft thesis 3.8).
+ * Vote responses and append acknowledgments are therefore delayed until the pending disk writes are
+ * durable. All other messages can be sent immediately.
  */
 #include <assert.h>
 

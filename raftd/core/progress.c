@@ -152,8 +152,8 @@ void progress_sent(struct progress *progress, size_t count, uint64_t bytes)
         inflights_add(&progress->inflights, progress->next - 1, bytes);
     }
     /*
-     * If the inflight window is full, pause replication until the peer responds to this MsgApp or
-     * an earlier message.
+     * If the limit on unacknowledged MsgApps is reached, pause replication until the peer responds
+     * to this MsgApp or an earlier message.
      */
     progress->flow_paused = inflights_full(&progress->inflights);
 }

@@ -35,8 +35,8 @@ struct inflights {
 };
 
 /*
- * Ensures capacity for `extra` more messages, up to max_count. Returns MS_ENOMEM if allocation
- * fails.
+ * Ensures that the window can track `extra` more messages. The capacity never exceeds max_count.
+ * Returns MS_ENOMEM if allocation fails.
  */
 int inflights_reserve(const struct raft_alloc *alloc, struct inflights *inflights, size_t extra);
 
@@ -66,15 +66,15 @@ struct progress {
     bool fetch_wait; /* True while waiting for storage to load the member's next entries. */
     enum quorum_vote vote;
     /*
-     * Highest read round (a numbered round of heartbeats for ReadIndex requests) that the member
-     * has confirmed in this term.
+     * Number of the latest heartbeat round that the member has acknowledged in this term. The
+     * leader uses these rounds to confirm ReadIndex requests.
      */
     uint64_t read_acked;
     /*
-     * Session number, which distinguishes the responses of a re-added member from the responses
-     * that it sent before its removal. The earlier responses must be ignored, because the member
-     * might have lost its log since then. The value is 0 for a member that has been in the
-     * configuration since the term began.
+     * Session number, which changes when the member is removed and added again. The number lets the
+     * leader ignore responses sent before the removal, because the member might have lost its log
+     * since then. The value is 0 for a member that has been in the configuration since the term
+     * began.
      */
     uint64_t session;
     struct inflights inflights;
@@ -103,8 +103,8 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending the commit index `commit` could advance the member's commit index beyond
- * the value that was last sent (sent_commit).
+ * Returns true if sending `commit` to the member could advance the member's commit index further
+ * than the last value sent (sent_commit) did.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

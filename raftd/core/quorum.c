@@ -10,7 +10,7 @@ static raft_index committed_by(const struct raft_ids *voters, quorum_acked_fn ac
     raft_index best = 0;
 
     if (voters->count == 0) {
-        /* An empty half of a joint configuration must not limit the commit index. */
+        /* An empty voter set must not limit the commit index of a joint configuration. */
         return UINT64_MAX;
     }
     /* Try each acknowledged index, and keep the highest index that a majority has reached. */
@@ -51,7 +51,8 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
     size_t undecided = 0;
 
     if (voters->count == 0) {
-        return QUORUM_WON; /* An empty half of a joint configuration must not block the election. */
+        /* An empty voter set must not block an election in a joint configuration. */
+        return QUORUM_WON;
     }
     for (size_t i = 0; i < voters->count; i++) {
         enum quorum_vote v = vote(ctx, voters->ids[i]);

@@ -24,15 +24,15 @@ typedef raft_index (*quorum_acked_fn)(const void *ctx, node_id id);
 typedef enum quorum_vote (*quorum_vote_fn)(const void *ctx, node_id id);
 
 /*
- * Returns the highest index acknowledged by a majority of both halves of a joint configuration. An
- * empty half is ignored. Returns UINT64_MAX if both halves are empty.
+ * Returns the highest index acknowledged by a majority of the incoming voters and by a majority of
+ * the outgoing voters. An empty voter set is ignored. Returns UINT64_MAX if both sets are empty.
  */
 raft_index quorum_joint_committed(const struct raft_ids *incoming, const struct raft_ids *outgoing,
                                   quorum_acked_fn acked, const void *ctx);
 
 /*
- * Returns the result of an election that needs a majority in both halves of a joint configuration.
- * An empty half is treated as having voted yes.
+ * Returns the result of an election that needs a majority of the incoming voters and a majority of
+ * the outgoing voters. An empty voter set counts as having voted yes.
  */
 enum quorum_result quorum_joint_tally(const struct raft_ids *incoming,
                                       const struct raft_ids *outgoing, quorum_vote_fn vote,

@@ -50,12 +50,17 @@
  * Maximum number of members, including learners and the voters in both halves of a joint
  * configuration.
  */
-#define RAFT_MEMBERS_MAX  64
-#define RAFT_CHANGES_MAX  64 /* Maximum number of single changes in one configuration change. */
+#define RAFT_MEMBERS_MAX 64
+/* Maximum number of member changes, such as additions or removals, in one configuration change. */
+#define RAFT_CHANGES_MAX  64
 #define RAFT_OUTBOX_MAX   (1u << 16) /* Maximum number of messages waiting for raft_ready(). */
 #define RAFT_READS_MAX    (1u << 14) /* Maximum number of reads waiting for a quorum. */
 #define RAFT_UNSTABLE_MAX (1u << 22) /* Maximum number of entries that are not yet durable. */
-#define RAFT_APPEND_BURST 16 /* Maximum number of MsgApps that one event sends to one peer. */
+/*
+ * Maximum number of MsgApps that the leader sends to one peer while it handles one event, such as a
+ * tick or a message.
+ */
+#define RAFT_APPEND_BURST 16
 /* Maximum size of a diagnostic log line, including the terminating NUL. */
 #define RAFT_LOG_LINE_MAX 6144
 
@@ -121,8 +126,9 @@ struct raft_entry {
 struct raft_block; /* A reference-counted array of entries. */
 
 /*
- * A run of consecutive log entries. If `block` is not NULL, the slice holds one reference to that
- * block. Otherwise the entries are borrowed from the caller for the duration of a call.
+ * A sequence of consecutive log entries. If `block` is not NULL, it is the array that contains the
+ * entries, and the slice holds one reference to it. Otherwise the entries are borrowed, and are
+ * valid only during the call that receives the slice.
  */
 struct raft_slice {
     struct raft_block *block;
@@ -137,7 +143,10 @@ struct raft_slice {
  */
 int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *entries,
                       size_t count, struct raft_slice *out);
-/* Returns a new reference to the same entries. The slice must have a block or be empty. */
+/*
+ * Returns a copy of the slice that holds its own reference to the entries. slice->block must not be
+ * NULL unless the slice is empty.
+ */
 struct raft_slice raft_slice_ref(const struct raft_slice *slice);
 /* Drops the slice's reference and empties the slice. */
 void raft_slice_release(struct raft_slice *slice);
@@ -145,7 +154,8 @@ void raft_slice_release(struct raft_slice *slice);
 /* Returns the size of an entry in protobuf encoding. Message size limits apply to this size. */
 uint64_t raft_entry_encoded_bytes(const struct raft_entry *entry);
 /*
- * Returns how many leading entries fit into max_bytes. The result is at least 1 unless count is 0.
+ * Returns how many entries from the start of the array fit into max_bytes. The result is at least 1
+ * unless count is 0.
  */
 size_t raft_entries_fit(const struct raft_entry *entries, size_t count, uint64_t max_bytes);
 
@@ -296,9 +306,8 @@ struct raft_message {
          */
         uint64_t read_round;
         /*
-         * In MsgApp and MsgSnap, the recipient's session number, which identifies the recipient if
-         * its id was removed and added again (see struct progress). The response echoes this
-         * number.
+         * In MsgApp and MsgSnap, the recipient's session number. This number changes when a member
+         * is removed and added again (see struct progress). The response repeats the number.
          */
         uint64_t session;
     };
@@ -326,7 +335,8 @@ enum raft_transition {
 enum raft_change_type {
     RAFT_ADD_VOTER = 0,
     RAFT_REMOVE_MEMBER = 1,
-    RAFT_UPDATE_MEMBER = 2, /* This change type has no effect inside the Raft core. */
+    /* Updates a member's attributes. This change type has no effect inside the Raft core. */
+    RAFT_UPDATE_MEMBER = 2,
     RAFT_ADD_LEARNER = 3,
 };
 
@@ -379,8 +389,8 @@ struct raft_storage {
      * least one entry. Returns MS_ECOMPACTED if `first` has been compacted.
      *
      * Returns MS_EAGAIN if the entries are not in memory. The caller must then load them and call
-     * raft_entries_available(). If the callback returns MS_ENOMEM, the core retries later. Any
-     * other error is treated as MS_EAGAIN.
+     * raft_entries_available(). If the callback returns MS_ENOMEM, the core retries later. The core
+     * treats any other error like MS_EAGAIN.
      */
     int (*entries)(void *ctx, raft_index first, raft_index end, uint64_t max_bytes,
                    struct raft_slice *out);
@@ -505,8 +515,8 @@ struct raft;
  */
 int raft_create(const struct raft_options *options, struct raft **out);
 /*
- * Frees the node. Accepts NULL. Any struct raft_ready that the node returned stays valid for the
- * lifetime of the allocator, and so do the messages taken from that struct.
+ * Frees the node. Accepts NULL. A struct raft_ready that the node returned stays valid as long as
+ * the allocator exists. So do the messages taken from that struct.
  */
 void raft_destroy(struct raft *raft);
 
@@ -518,11 +528,11 @@ int raft_tick(struct raft *raft);
  */
 int raft_campaign(struct raft *raft);
 /*
- * Allows or forbids campaigning, which is initially allowed.
+ * Allows or forbids campaigning. Campaigning is allowed by default.
  *
- * A new node that reuses the id of a lost member must not campaign while the configuration still
- * refers to the lost member. The new node replays old configurations from the log. If the lost
- * member was the only voter in such a configuration, the new node could elect itself.
+ * Forbid campaigning on a new node that reuses the id of a lost member, until the configuration no
+ * longer refers to the lost member. The new node replays old configurations from the log. If the
+ * lost member was the only voter in such a configuration, the new node could elect itself.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -570,8 +580,8 @@ const char *raft_conf_change_reason(const struct raft *raft);
  * if no leader is known, or MS_EFULL if RAFT_READS_MAX reads are already waiting for a quorum.
  *
  * Requests are lost when the leader changes, so retry when the soft state changes or after a
- * timeout. A quorum's confirmation of a read proves that the leader was still in office when the
- * read was requested.
+ * timeout. When a quorum confirms a read, this proves that the leader had not been replaced at the
+ * time of the request.
  */
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
@@ -599,7 +609,10 @@ void raft_step_down(struct raft *raft);
 int raft_report_unreachable(struct raft *raft, node_id peer);
 /* Reports whether a MsgSnap and its snapshot data were delivered to a peer. */
 int raft_report_snapshot(struct raft *raft, node_id peer, bool failed);
-/* Reports that the entries for which storage.entries returned MS_EAGAIN are now in memory. */
+/*
+ * Tells the core that log entries are now in memory. Call this function after loading the entries
+ * for which the storage.entries callback returned MS_EAGAIN.
+ */
 int raft_entries_available(struct raft *raft);
 
 enum raft_state {
@@ -622,7 +635,10 @@ struct raft_read_state {
     raft_index index;
 };
 
-/* A batch of work for the caller. The struct owns its contents until raft_ready_release(). */
+/*
+ * A batch of work that the core hands to the caller: state to write, messages to send and entries
+ * to apply. The struct owns its contents until raft_ready_release().
+ */
 struct raft_ready {
     bool has_soft_state;
     bool has_hard_state;
@@ -692,7 +708,10 @@ struct raft_basic_status {
     bool is_voter;
     bool is_learner;
     bool sole_voter; /* True if this node is the only voter. */
-    /* Leader only: true once an entry of the current term is committed, so reads can be served. */
+    /*
+     * Leader only: true once an entry of the current term is committed. The leader can serve reads
+     * only after that.
+     */
     bool term_committed;
 };
 

@@ -102,8 +102,8 @@ bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id)
 /* ---- reading ---- */
 
 /*
- * Extends the slice *stable with the unstable entries that precede index `end`, as far as the
- * max_bytes limit allows. Leaves *stable unchanged if allocation fails.
+ * Appends unstable entries to the slice *stable, stopping before log index `end` or at the
+ * max_bytes limit. Leaves *stable unchanged if allocation fails.
  */
 static void join_unstable(const struct raftlog *log, raft_index end, uint64_t max_bytes,
                           struct raft_slice *stable)
@@ -288,8 +288,8 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
     /*
-     * Pause applying entries when the byte limit is reached. Pause as well if the slice had to be
-     * shortened, because the next entry would then exceed the limit.
+     * Pause applying entries when the limit on the bytes being applied is reached. Also pause if
+     * not all committed entries fit into the slice, because the next entry would exceed that limit.
      */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);

@@ -49,8 +49,8 @@ raft_index raftlog_first_index(const struct raftlog *log);
 /* Returns the index of the last entry, whether stable or unstable. */
 raft_index raftlog_last_index(const struct raftlog *log);
 /*
- * Looks up the term of an entry. Returns MS_ECOMPACTED if the index is before the log, and
- * MS_EUNAVAILABLE if it is after the log.
+ * Looks up the term of an entry. Returns MS_ECOMPACTED if the entry has been compacted, and
+ * MS_EUNAVAILABLE if the index is beyond the end of the log.
  */
 int raftlog_term(const struct raftlog *log, raft_index index, raft_term *term);
 /* Returns the term of an entry, or 0 if the term is unknown. */
@@ -69,9 +69,9 @@ bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id);
 
 /*
  * Returns a new reference to the entries in [first, end), limited to max_bytes but including at
- * least one entry. Requires first < end <= last index + 1. The slice is shorter if there is no
- * memory to join the stable and unstable parts. Returns MS_ECOMPACTED, MS_ENOMEM, or MS_EAGAIN if
- * storage must load the entries first.
+ * least one entry. Requires first < end <= last index + 1. If there is not enough memory to combine
+ * stable and unstable entries, only the stable entries are returned. Returns MS_EAGAIN if storage
+ * must load the entries first. Can also return MS_ECOMPACTED or MS_ENOMEM.
  */
 int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, uint64_t max_bytes,
                   struct raft_slice *out);

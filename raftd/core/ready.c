@@ -97,9 +97,9 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * Report the last entry of the log, even if an earlier write covers that entry. Writes complete
-     * in order, so the entry is durable when this write completes. step_lower_term() ignores a
-     * response from an older term.
+     * Make the response acknowledge the last entry of the log, even if an earlier write contains
+     * that entry. Writes complete in order, so the entry is durable when this write completes. If
+     * the term changes in the meantime, step_lower_term() ignores the response.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);
@@ -190,8 +190,8 @@ static void route_after_append(struct raft *raft, const struct raft_ready *ready
 }
 
 /*
- * Reserves capacity for every message that raft_ready() queues. *responses receives the array that
- * will hold the responses attached to a MsgStorageApply.
+ * Reserves capacity for every message that raft_ready() queues. Also allocates *responses, the
+ * array for the responses that are attached to a MsgStorageApply.
  */
 static int reserve_ready(struct raft *raft, struct message_list *responses)
 {

@@ -58,8 +58,8 @@ bool tracker_is_sole_voter(const struct tracker *tracker, node_id id);
 /* Returns the highest index replicated on a quorum, or UINT64_MAX if there are no voters. */
 raft_index tracker_committed(const struct tracker *tracker);
 /*
- * Returns the highest read round (a numbered round of heartbeats for ReadIndex requests) that a
- * quorum has confirmed.
+ * Returns the number of the latest heartbeat round that a quorum has acknowledged. The leader uses
+ * these rounds to confirm ReadIndex requests.
  */
 uint64_t tracker_reads_confirmed(const struct tracker *tracker);
 
@@ -74,7 +74,7 @@ void tracker_record_vote(struct tracker *tracker, node_id id, bool granted);
 /* Returns the election result, and stores the numbers of granted and rejected votes. */
 enum quorum_result tracker_tally(const struct tracker *tracker, size_t *granted, size_t *rejected);
 
-/* Frees the inflight windows of all peers and empties the tracker. */
+/* Empties the tracker, and frees each peer's record of unacknowledged MsgApps. */
 void tracker_fini(const struct raft_alloc *alloc, struct tracker *tracker);
 
 #endif

@@ -30,8 +30,8 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 /* ---- growing ---- */
 
 /*
- * Resets the unstable log's entry array (its block), so that new entries are stored from the
- * beginning. Does nothing unless the array is empty and no slice references it.
+ * Resets the array of unstable entries, so that new entries are stored from its beginning. Does
+ * nothing if the array still holds entries or a slice references it.
  */
 static void reuse_empty_block(struct unstable *unstable)
 {
@@ -103,8 +103,8 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
         return;
     }
     /*
-     * Existing slices might reference the truncated entries, so the current block must not be
-     * overwritten. Copy the remaining entries to the spare block instead.
+     * Existing slices might reference the truncated entries, so the current entry array must not be
+     * overwritten. Copy the remaining entries to the spare array instead.
      */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);

@@ -22,7 +22,7 @@ struct unstable {
     struct raft_alloc alloc;
     const struct logger *logger;
     struct raft_block *block; /* Array that holds the unstable entries. NULL until first needed. */
-    /* Entry array reserved for the next append that replaces existing entries. */
+    /* Spare entry array, reserved for the next append that overwrites existing entries. */
     struct raft_block *spare;
     size_t start;
     size_t count;

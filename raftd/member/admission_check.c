@@ -1,5 +1,6 @@
 /*
- * Validates a peer's hello and decides whether to admit the connection.
+ * Validates the identity that a peer sends in the handshake (its hello), and decides whether to
+ * admit the connection.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,9 +10,10 @@
 #include "raftd/member/admission_private.h"
 
 /*
- * Grace period for the existing connections of a removed member. The member learns of its removal
- * through log replication, so its connections must stay open when all connections are checked again
- * right after the change. New connections from a removed member get no grace period.
+ * Time for which the existing connections of a removed member stay open. All connections are
+ * validated again right after a membership change. Without this grace period, the removed member
+ * would be disconnected before it receives the log entry that removes it. New connections from a
+ * removed member get no grace period.
  */
 #define REMOVAL_GRACE_MS 50u
 
@@ -77,7 +79,10 @@ static enum peers_rejection check_data_id(struct admission *admission,
 
     if (known != 0 && known != peer_hello->data_id) {
         if (peer_hello->cluster_id != 0 && peer_hello->conf_index > admission->conf_index) {
-            /* The peer was re-added in a change that this node has not applied yet. */
+            /*
+             * The peer has a different data directory but a newer membership. It was removed and
+             * added again by a change that this node has not applied yet.
+             */
             return PEERS_ADMITTED;
         }
         (void)snprintf(text, text_bytes,
@@ -113,9 +118,9 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 }
 
 /*
- * Validates a peer that is not in this node's membership. A node sends a nonzero cluster id only
- * after applying the change that added it to the cluster, so such a peer was a member at some
- * point. The node with the newer membership knows whether the peer is still a member.
+ * Validates a peer that is not in this node's membership. If the peer sends a nonzero cluster id,
+ * it was a member at some point, because a node sends that id only after applying its own addition.
+ * Whichever side has the newer membership then determines whether the peer is still a member.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

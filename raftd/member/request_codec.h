@@ -41,7 +41,10 @@ struct member_goal {
 
 struct member_peer_request {
     struct member_request_id id;
-    /* The requester's attempt number. Responses to earlier attempts are ignored. */
+    /*
+     * Counts the requester's attempts to send this request. Responses to earlier attempts are
+     * ignored.
+     */
     uint32_t attempt;
     raft_term term;
     struct member_goal goal;

@@ -17,9 +17,9 @@
 #include "raftd/member/rules.h"
 
 /*
- * The retry interval is the election timeout divided by this number. Temporarily rejected requests
- * are retried at this interval. The leader checks at the same interval for data directory ids and
- * client URLs that the membership lacks.
+ * The retry interval for temporarily rejected requests is the election timeout divided by this
+ * number. At the same interval, the leader checks whether any data directory ids or client URLs are
+ * missing from the membership.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
@@ -47,7 +47,8 @@ struct request {
 
 struct member_service {
     struct member_service_options options;
-    uint64_t supervisor_seq; /* Last sequence number assigned to a supervisor request. */
+    /* Last sequence number that was assigned to a request from the supervisor. */
+    uint64_t supervisor_seq;
     size_t count;
     struct request requests[MEMBER_SERVICE_REQUESTS_MAX];
     struct member_leader leader;
@@ -137,8 +138,8 @@ static void postpone(struct member_service *service, struct request *request,
 }
 
 /*
- * Handles the leader's result for the latest attempt of a request. The leader may be this node or a
- * remote node.
+ * Handles the leader's result for the latest attempt of a membership request. The leader can be
+ * this node or a remote node.
  */
 static void handle_outcome(struct member_service *service, struct request *request,
                            const struct member_outcome *outcome, struct ms_instant now)
@@ -173,7 +174,10 @@ static void send_peer_response(struct member_service *service, node_id to,
                                               member_codec_encode_response(&peer_response, bytes));
 }
 
-/* Rejects the request for a leadership transfer that this leader failed to complete. */
+/*
+ * If this leader failed to complete a requested leadership transfer, sends a rejection to the
+ * requester.
+ */
 static void check_transfer(struct member_service *service, struct ms_instant now)
 {
     struct member_transfer transfer;
@@ -282,8 +286,8 @@ static void send_to_leader(struct member_service *service, struct request *reque
 }
 
 /*
- * Completes a leadership transfer request after the term in which it was sent has ended. The result
- * depends on which member became leader.
+ * Completes a request for a leadership transfer once a new term has begun. The result depends on
+ * which member became leader.
  */
 static void check_new_leader(struct member_service *service, struct request *request)
 {
@@ -452,9 +456,9 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * The core can accept the next membership change now. Record the ids of the members' data
-     * directories in the membership immediately, because the replacement of a data directory cannot
-     * be detected until its id is recorded.
+     * The core can now accept the next membership change. Use it right away to add any missing data
+     * directory ids to the membership. Until a member's id is recorded, nobody can detect that its
+     * data directory was replaced.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

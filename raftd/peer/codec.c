@@ -245,8 +245,8 @@ static int get_header(const uint8_t *bytes, node_id from, node_id to, struct raf
 }
 
 /*
- * Decodes one row of the entry table. Advances *data past the entry's data and reduces *left
- * accordingly.
+ * Decodes the fixed-size fields of one entry from `row`. Advances *data past the entry's data and
+ * reduces *left accordingly.
  */
 static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
                      struct raft_buffer *owner, struct raft_entry *out)
@@ -279,7 +279,10 @@ static int get_entry(const uint8_t *row, const uint8_t **data, size_t *left,
     return MS_OK;
 }
 
-/* Decodes an entry table of `count` rows that is followed by len_bytes of entry data. */
+/*
+ * Decodes `count` entries. The input holds the fixed-size fields of all entries, followed by
+ * len_bytes of entry data.
+ */
 static int get_entries(const struct raft_alloc *alloc, const uint8_t *rows, uint32_t count,
                        size_t len_bytes, struct raft_buffer *owner, struct raft_slice *out)
 {

@@ -37,10 +37,10 @@ bool peer_codec_is_sendable(enum raft_message_type type);
 size_t peer_codec_message_bytes(const struct raft_message *message);
 
 /*
- * Appends the encoded message to the queue. The queue holds large entry data by reference, and
- * copies everything else. Asserts that the type is sendable and that vote, snapshot and responses
- * are empty. The `to` field is not encoded. After MS_ENOMEM the queue may hold a partial message,
- * which the caller must roll back.
+ * Appends the encoded message to the send queue. Large entry data is queued by reference, and
+ * everything else is copied. The message type must be sendable, and the fields `vote`, `snapshot`
+ * and `responses` must be empty. The `to` field is not encoded. After MS_ENOMEM the queue might
+ * hold a partial message, which the caller must roll back.
  */
 int peer_codec_put_message(struct peer_queue *queue, const struct raft_message *message);
 

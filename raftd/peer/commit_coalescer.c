@@ -24,8 +24,8 @@ static bool is_held(const struct commit_slot *slot)
 }
 
 /*
- * Returns the peer's slot. If the peer has no slot and `create` is true, assigns a free slot to the
- * peer. Returns NULL if no slot is found.
+ * Returns the struct that tracks a peer's delayed commit index update. If the peer has none and
+ * `create` is true, assigns an unused struct to the peer. Returns NULL if no struct is found.
  */
 static struct commit_slot *find(struct commit_coalescer *coalescer, node_id peer, bool create)
 {

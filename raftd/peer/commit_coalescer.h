@@ -23,12 +23,12 @@
 #include "common/ipc/status_page.h"
 #include "raftd/core/raft.h"
 
-/* Coalescing state for one follower. */
+/* The delayed commit index update for one follower. */
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Commit index updates to this follower are sent without delay until the follower has been sent
-     * a commit index of at least this value. 0 if no update is urgent.
+     * Commit index updates to this follower are not delayed until it has been sent a commit index
+     * of at least this value. 0 means that no update is urgent.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
@@ -37,8 +37,10 @@ struct commit_slot {
 };
 
 struct commit_coalescer {
-    const struct raft_alloc *alloc; /* The allocator of the held messages. Borrowed. */
-    uint64_t delay_ms;              /* Maximum delay. 0 disables coalescing. */
+    /* The allocator that owns the memory of the delayed messages. Borrowed. */
+    const struct raft_alloc *alloc;
+    /* Maximum delay of a commit index update. If 0, updates are never delayed. */
+    uint64_t delay_ms;
     size_t held;
     size_t used; /* Number of slots at the start of the array that have ever been used. */
     struct commit_slot slots[MS_STATUS_MEMBERS_MAX];
@@ -60,13 +62,13 @@ void commit_coalescer_fini(struct commit_coalescer *coalescer);
 void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer, raft_index index);
 
 /*
- * Decides whether to delay an outgoing message. Call it for every message to a peer.
+ * Decides whether to delay an outgoing message. Call this function for every message to a peer.
  *
- * Returns true if the coalescer took the message. commit_coalescer_next() returns the message
- * later, unless a newer message supersedes it.
+ * Returns true if the message is delayed. The coalescer then owns the message.
+ * commit_coalescer_next() returns it later, unless a newer message supersedes it.
  *
  * Returns false if the caller must send the message now. If before->to is not RAFT_NONE, *before is
- * a previously held update, which the caller owns and must send first.
+ * an update that was delayed earlier. The caller owns that update and must send it first.
  */
 bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
                            struct ms_instant now, struct raft_message *before);

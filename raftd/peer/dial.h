@@ -60,9 +60,9 @@ struct peer_dial {
 
 /*
  * Starts a connection attempt. The caller must first set the fields `tcp`, `loopback_only`,
- * `attempt` and `done`. After MS_OK, the `done` callback is called later, unless the socket is
- * closed while no DNS lookup is pending. On failure, returns MS_ENOMEM or one of the errors listed
- * for the `done` callback.
+ * `attempt` and `done`. If the result is MS_OK, the `done` callback is called later. Closing the
+ * socket cancels that callback, except while a DNS lookup is pending. On failure, returns MS_ENOMEM
+ * or one of the errors listed for the `done` callback.
  */
 int peer_dial_start(struct peer_dial *dial, uv_loop_t *loop, const struct peer_target *target);
 

@@ -111,7 +111,8 @@ int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BY
     const uint8_t *dialing = dialed ? mine->bytes : theirs;
     const uint8_t *accepting = dialed ? theirs : mine->bytes;
     uint8_t shared[crypto_scalarmult_BYTES];
-    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES]; /* The dialing side's transmit key comes first. */
+    /* Holds both encryption keys. The first is the key with which the dialing side sends. */
+    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES];
     crypto_generichash_state hash;
     int rc = MS_OK;
 

@@ -10,9 +10,9 @@
  *        6    2  flags: bit 0 means encrypted
  *        8   32  ephemeral X25519 public key if encrypted, otherwise zero
  *
- * The connection uses the highest version that both sides support. Builds without negotiation send
- * version 2, and 0 as the lowest version. They skip log entries that they do not understand, so no
- * later build accepts them.
+ * The connection uses the highest version that both sides support. Old builds that predate version
+ * negotiation send 2 as the highest version and 0 as the lowest. Newer builds reject them, because
+ * those old builds skip log entries that they do not understand.
  *
  * On an encrypted connection, both sides derive one key per direction from the key exchange, both
  * preambles and the cluster key. A node without the cluster key can neither decrypt nor forge
@@ -67,7 +67,10 @@ enum peer_channel {
     PEER_CHANNEL_SNAPSHOT = 2,
 };
 
-/* The local handshake preamble, and the secret key that matches the public key in the preamble. */
+/*
+ * The first bytes that this node sends in the handshake (the preamble), and the secret key for the
+ * public key that they contain.
+ */
 struct peer_preamble {
     uint8_t bytes[PEER_HANDSHAKE_PREAMBLE_BYTES];
     uint8_t secret[crypto_scalarmult_SCALARBYTES]; /* Must be wiped after use. */
@@ -82,10 +85,15 @@ void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *ou
  */
 int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted);
 
-/* Returns the highest protocol version that this build shares with a remote preamble, or 0. */
+/*
+ * Returns the highest protocol version that both this build and the sender of `preamble` support,
+ * or 0 if there is none.
+ */
 unsigned peer_handshake_codec_negotiate(const uint8_t *preamble);
 
-/* Explains to the operator why a remote preamble has no protocol version in common with this build.
+/*
+ * Writes an explanation for the operator of why the sender of `preamble` has no protocol version in
+ * common with this build.
  */
 void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
                                             char text[PEER_HANDSHAKE_TEXT_MAX]);

@@ -23,7 +23,7 @@ struct peer_segment;
 struct peer_queue {
     const struct raft_alloc *alloc; /* Borrowed. */
     struct ms_queue segments;
-    struct peer_segment *spare; /* An empty chunk kept for reuse, or NULL. */
+    struct peer_segment *spare; /* An empty segment that is kept for reuse, or NULL. */
     size_t bytes;               /* Total bytes queued. */
 };
 
@@ -57,7 +57,8 @@ int peer_queue_borrow(struct peer_queue *queue, const void *data, size_t len_byt
 struct peer_queue_mark peer_queue_mark(const struct peer_queue *queue);
 
 /*
- * Removes everything appended since the mark was taken. No data may have been consumed in between.
+ * Removes everything that was appended since peer_queue_mark() returned `mark`. The caller must not
+ * have consumed any data since then.
  */
 void peer_queue_rollback(struct peer_queue *queue, const struct peer_queue_mark *mark);
 

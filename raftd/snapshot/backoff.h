@@ -43,8 +43,9 @@ struct snapshot_backoff {
 /* How the caller should handle a failed transfer. */
 struct snapshot_backoff_decision {
     /*
-     * Delay before the failure is reported to the Raft core. If the delay is 0, report the failure
-     * now. Otherwise report it when snapshot_backoff_due() returns the member's id.
+     * Delay before the failure is reported to the Raft core. If the delay is 0, the caller reports
+     * the failure now. Otherwise the caller reports it when snapshot_backoff_due() returns the
+     * member's id.
      */
     uint64_t pause_ms;
     uint32_t consecutive; /* Number of consecutive failures. */

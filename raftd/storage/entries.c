@@ -53,8 +53,8 @@ static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *bod
         {entry->data, entry->len_bytes},
         {zeros, ms_entry_bytes(entry->len_bytes) - sizeof(header) - entry->len_bytes}};
     /*
-     * The entry's index and term serve as the payload id, because they uniquely identify the entry
-     * and all entries before it (Raft 5.3).
+     * The payload id ties the parts of a large entry together. Use the entry's index and term as
+     * that id, because they identify the entry uniquely (Raft 5.3).
      */
     const struct ms_link_payload payload = {
         .chunks = chunks, .count = 3, .id = {entry->index, entry->term}};

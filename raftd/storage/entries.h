@@ -13,8 +13,8 @@
 #include "raftd/core/raft.h"
 
 /*
- * Soft limit on the entry bytes in one message. This limit is lower than the ring's limit, because
- * storaged can do other work only between messages.
+ * Soft limit on the entry bytes in one IPC message. The ring allows larger messages, but storaged
+ * cannot do other work while it handles a message.
  */
 #define ENTRIES_MESSAGE_BYTES (256u * 1024u)
 

@@ -19,14 +19,14 @@
 #include "common/types.h"
 
 /*
- * Maximum number of runs (ranges of entries with the same term). The oldest runs are dropped beyond
- * this limit.
+ * Maximum number of terms whose first index is stored. Beyond this limit, the oldest terms are
+ * dropped.
  */
 #define TERM_RUNS_MAX 2048u
 
 struct term_runs {
     struct ms_log_term_run runs[TERM_RUNS_MAX];
-    size_t count; /* Always at least 1. */
+    size_t count; /* Number of terms stored. Always at least 1. */
     raft_index last_index;
 };
 
@@ -53,9 +53,9 @@ void term_runs_compact(struct term_runs *terms, raft_index index);
 
 /*
  * Prepends `count` older runs, given in LOG_TERMS format. A run is a range of entries with the same
- * term. The new runs are ignored if they do not reach the first known index. If there is no space
- * for all of them, the newest are kept. Returns MS_EPROTO if the runs are not increasing or
- * conflict with known terms.
+ * term. The new runs are ignored if they would leave a gap before the first known index. If they do
+ * not all fit, the newest are kept. Returns MS_EPROTO if the runs are not increasing or conflict
+ * with known terms.
  */
 int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older, size_t count,
                     raft_index older_last_index);

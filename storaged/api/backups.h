@@ -18,7 +18,7 @@
 #define API_BACKUPS_MAX 4
 
 /*
- * Flag that marks a snapshot request id as belonging to this module. The supervisor's request ids
+ * Bit that is set in the ids of snapshot requests from this module. The supervisor's request ids
  * never have this bit set.
  */
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
@@ -27,7 +27,7 @@ struct api_backup {
     uint64_t snapshot_request_id; /* 0 if this slot is free */
     uint32_t instance;
     /*
-     * true until the backup ends; after that, the slot can remain occupied until its snapshot
+     * true until the backup ends; the array slot can stay occupied longer, until the snapshot
      * request completes
      */
     bool is_active;
@@ -66,7 +66,7 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
  */
 int api_backups_send_pending(struct api_backups *backups, struct ms_link *link);
 
-/* Cancels all backups of an apid whose link has closed. */
+/* Cancels all backups of an apid whose IPC link has closed. */
 void api_backups_drop(struct api_backups *backups, uint32_t instance);
 
 /* Delivers the snapshot for a backup. fd is duplicated, so the caller still owns it. */

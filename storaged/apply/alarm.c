@@ -13,7 +13,10 @@
 /* All alarms are concatenated in a single metadata record. */
 static const uint8_t record_name[] = {ENGINE_RECORD_ALARMS};
 
-/* A list holds the alarms of clients, and those of the state check for members and the cluster. */
+/*
+ * Maximum size of an encoded alarm list. Besides the alarms that clients raise, the divergence
+ * check can raise one alarm per member and one for the whole cluster.
+ */
 #define LIST_BYTES_MAX ((MS_ALARMS_MAX + MS_STATUS_MEMBERS_MAX + 1) * MS_ALARM_BYTES)
 
 _Static_assert(LIST_BYTES_MAX <= SESSIONS_BODY_MAX,
@@ -219,7 +222,10 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         grows_store = true;
         break;
     case MS_COMMAND_OP:
-        /* An invalid operation is rejected later. */
+        /*
+         * If the operation cannot be decoded, no alarm applies. The operation is rejected as
+         * invalid later.
+         */
         grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
                       ms_op_tree_has_put(&step->apply->tree);
         break;
@@ -227,7 +233,10 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     case MS_COMMAND_LEASE_REVOKE:
         break;
     case MS_COMMAND_COMPACT:
-        /* history compactions count as client changes unless they are automatic (client id 0) */
+        /*
+         * a history compaction counts as a change by a client, except for automatic compactions,
+         * which have client id 0
+         */
         changes = step->command->id.client_id != 0;
         break;
     case MS_COMMAND_LEASE_RENEW:

@@ -1,6 +1,6 @@
 /*
- * Records when log indexes were applied. The records are samples whose spacing grows exponentially
- * with their age.
+ * Records the times at which log indexes were applied. Only samples are kept, and the gaps between
+ * samples grow exponentially with their age.
  */
 #include "storaged/apply/apply_times.h"
 
@@ -46,8 +46,9 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
     /*
-     * Store the sample's time first and its log index second. If storaged is killed between the two
-     * stores, the old index paired with the new time is still a valid sample.
+     * Write the sample's time before its log index. If storaged is killed between the two writes,
+     * the sample pairs the old index with the new time. That is still valid, because the old index
+     * had been applied by the new time.
      */
     sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;

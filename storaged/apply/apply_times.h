@@ -16,15 +16,15 @@
 #include "common/types.h"
 
 /*
- * Samples are stored in levels. Each level spaces its samples twice as far apart as the previous
- * level.
+ * Number of levels of samples. The samples in each level are twice as far apart as those in the
+ * previous level.
  */
 #define APPLY_TIMES_LEVELS        24
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
- * Upper limit on the time counted between two calls of apply_times_record(). Clients cannot renew
- * their leases while storaged is down, so downtime must not use up those leases.
+ * A gap between two calls of apply_times_record() counts as at most this long. Clients cannot renew
+ * their leases while storaged is down, so the downtime must not count against those leases.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
@@ -40,7 +40,8 @@ struct apply_times_sample {
 struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */
     _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
-    _Atomic uint64_t clock_ms;         /* total time counted so far */
+    /* time elapsed so far, with long gaps shortened to APPLY_TIMES_GAP_MAX_MS */
+    _Atomic uint64_t clock_ms;
     uint64_t record_count;
     struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];
 };

@@ -1,8 +1,9 @@
 /*
- * The cluster version in the replicated state, and the check that this build understands an entry.
+ * Stores the cluster version in the replicated state, and checks that this build understands each
+ * log entry.
  *
- * An entry that is not understood is never skipped. Members that understand the entry would execute
- * it, and the replicas would diverge.
+ * This node never skips an entry that it does not understand. Members that understand the entry
+ * would execute it, and the replicas would diverge.
  */
 #include "common/kv/command_version.h"
 #include "storaged/apply/private.h"

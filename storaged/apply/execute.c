@@ -1,6 +1,7 @@
 /*
- * Executes a plan (the precomputed changes of an operation) in a single revision. Sub-revisions are
- * assigned in the order of the operations. Within a range delete, they are assigned in key order.
+ * Writes the precomputed changes of an operation, called its plan, in a single revision.
+ * Sub-revisions are assigned in the order of the operations. Within a range delete, they are
+ * assigned in key order.
  */
 #include <assert.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "common/kv/range.h"
 #include "storaged/apply/private.h"
 
-/* Progress of executing a plan. */
+/* Progress of writing an operation's precomputed changes to the engine. */
 struct execution {
     struct apply_step *step;
     uint64_t revision; /* the revision being created */
@@ -91,7 +92,10 @@ static bool collect_key(void *ctx, const struct ms_kv *kv)
     return --key_batch->wanted > 0;
 }
 
-/* Deletes the collected keys and sets *last to the last key deleted. */
+/*
+ * Deletes the keys that were collected in the scratch buffer, and sets *last to the last key
+ * deleted.
+ */
 static int delete_collected(struct execution *execution, const struct key_batch *key_batch,
                             struct ms_kv *last)
 {

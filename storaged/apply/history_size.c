@@ -101,7 +101,10 @@ static void merge(struct history_size *history_size)
 
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes)
 {
-    /* Compaction removes whole revisions, so a revision must not span two buckets. */
+    /*
+     * Close the newest bucket only when a new revision begins. History compaction removes whole
+     * revisions, so a revision must not span two buckets.
+     */
     if (history_size->open.bytes >= HISTORY_SIZE_BUCKET_BYTES &&
         history_size->open.revision != revision) {
         if (history_size->count == HISTORY_SIZE_BUCKETS_MAX) {

@@ -19,25 +19,30 @@
 #include "storaged/engine/engine.h"
 
 #define HISTORY_SIZE_BUCKETS_MAX 64
-/* The newest (open) bucket is closed once it holds this many bytes. */
+/*
+ * A bucket counts the history bytes of a range of revisions. A new bucket is started once the
+ * newest bucket has counted this many bytes.
+ */
 #define HISTORY_SIZE_BUCKET_BYTES (UINT64_C(256) << 10)
 /* Overhead of one key version in a snapshot, in addition to its key and value. */
 #define HISTORY_SIZE_VERSION_BYTES 56
 
 struct history_size_bucket {
     uint64_t revision; /* last revision that the bucket covers */
-    uint64_t bytes;    /* bytes that became history after the previous bucket's revision */
+    /* size of the key versions that were overwritten or deleted in this bucket's revisions */
+    uint64_t bytes;
 };
 
 struct history_size {
     size_t count;
-    /* closed buckets, in ascending order */
+    /* buckets that no longer grow, in ascending order of revision */
     struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX];
     struct history_size_bucket open; /* newest bucket, which is still growing */
-    uint64_t bytes;                  /* sum of all buckets */
-    uint64_t dropped_bytes;          /* history dropped by compaction since startup */
-    uint64_t stored_bytes;           /* total size of the versions written since startup */
-    /* true if the array of closed buckets has changed since it was last written to the engine */
+    /* total size of the history, which is the sum of all buckets */
+    uint64_t bytes;
+    uint64_t dropped_bytes; /* history dropped by compaction since startup */
+    uint64_t stored_bytes;  /* total size of the versions written since startup */
+    /* true if the `buckets` array has changed since it was last written to the engine */
     bool buckets_changed;
     bool open_changed;
 };
@@ -59,13 +64,18 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
  */
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
-/* Returns the current history size plus the history dropped since startup. */
+/*
+ * Returns the current size of the MVCC history plus the bytes that history compaction has removed
+ * since startup.
+ */
 static inline uint64_t history_size_replaced_bytes(const struct history_size *history_size)
 {
     return history_size->bytes + history_size->dropped_bytes;
 }
 
-/* Drops the buckets at or below `revision` after a history compaction. */
+/*
+ * Stops counting the history at or below `revision`. Call this function after a history compaction.
+ */
 void history_size_drop(struct history_size *history_size, uint64_t revision);
 
 /*

@@ -1,8 +1,9 @@
 /*
  * Lease commands: grant, renew, checkpoint, revoke and expire.
  *
- * This code reads no clock. Expiry is an ordinary command. It carries the log index of the renewal
- * that started the leader's timer. If the lease has been renewed since, the expiry has no effect.
+ * This code reads no clock. A lease expires through an ordinary command from the leader. That
+ * command carries the log index of the last renewal that the leader had seen. If the lease has been
+ * renewed since then, the command has no effect.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -213,7 +214,7 @@ struct attached_keys {
     uint8_t *bytes;
     size_t used_bytes;
     size_t capacity_bytes;
-    bool failed; /* an allocation failed */
+    bool failed; /* true if an allocation failed */
     size_t bytes_max;
     size_t total_count; /* number of keys, whether or not they were copied */
     size_t total_bytes; /* memory that a copy of all keys needs */
@@ -261,7 +262,10 @@ static bool collect_attached(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* Deletes one attached key. Returns MS_ECORRUPT if the key does not match the attachment record. */
+/*
+ * Deletes one key that is attached to the lease. Returns MS_ECORRUPT if the stored key does not
+ * match the record that attaches it to the lease.
+ */
 static int delete_attached(struct apply_step *step, const struct attached *item, const uint8_t *key,
                            uint32_t *sub)
 {

@@ -279,7 +279,8 @@ int lease_table_list(struct engine *engine, uint64_t after, uint64_t *ids, size_
     listing.ids = ids;
     lease_name(after, from);
     rc = engine_records(engine, &range, on_listed, &listing, err);
-    if (rc != MS_OK && rc != MS_EAGAIN) { /* MS_EAGAIN means that ids is full */
+    /* MS_EAGAIN means that the `ids` array is full, which is not an error */
+    if (rc != MS_OK && rc != MS_EAGAIN) {
         return rc;
     }
     *count = listing.count;

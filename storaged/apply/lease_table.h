@@ -37,7 +37,10 @@
 
 #define LEASE_RECORD_FORMAT 1
 
-/* Size of an attachment record's name, and the offset of the mod revision in that name. */
+/*
+ * Size of the name of the metadata record that attaches a key to a lease, and the offset of the mod
+ * revision in that name.
+ */
 #define LEASE_ATTACHMENT_NAME_BYTES      21
 #define LEASE_ATTACHMENT_REVISION_OFFSET 9
 
@@ -47,7 +50,8 @@
 struct lease {
     struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
-    uint64_t remaining_s;     /* remaining time at the last checkpoint; 0 means the full TTL */
+    /* remaining time that the last lease checkpoint recorded; 0 means the full TTL */
+    uint64_t remaining_s;
     raft_index renewal_index; /* log index of the grant or the last renewal */
     /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
     bool is_key_owned;
@@ -57,7 +61,7 @@ struct lease_table;
 
 /* Callbacks for lease changes. They run when the change is made, before the engine commits it. */
 struct lease_table_listener {
-    /* a lease was granted, renewed or checkpointed */
+    /* called when a lease is granted, renewed or checkpointed */
     void (*changed)(void *ctx, const struct lease *lease);
     void (*removed)(void *ctx, uint64_t id);
     void *ctx;
@@ -97,8 +101,8 @@ void lease_table_each(const struct lease_table *lease_table,
 /* ---- changes, which require an open engine batch ---- */
 
 /*
- * Adds a copy of lease. The id must be unused and the table must hold fewer than LEASES_MAX leases
- * (asserted).
+ * Adds a copy of `lease` to the table. Asserts that the id is unused and that the table holds fewer
+ * than LEASES_MAX leases.
  */
 int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
                       const struct lease *lease, struct ms_err *err);
@@ -124,8 +128,8 @@ int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_
 /* ---- reads, as of the last commit ---- */
 
 /*
- * Writes the lowest lease ids greater than `after` to ids, in ascending order and at most max of
- * them. Sets *count to the number written. Returns MS_ECORRUPT if a record is invalid.
+ * Lists up to `max` lease ids in ascending order, starting after the id `after`. Writes them to
+ * `ids` and their number to *count. Returns MS_ECORRUPT if a record is invalid.
  */
 int lease_table_list(struct engine *engine, uint64_t after, uint64_t *ids, size_t max,
                      size_t *count, struct ms_err *err);

@@ -5,15 +5,16 @@
 #include "storaged/apply/private.h"
 
 /*
- * 2020-01-01 in Unix milliseconds. The first term after a restore is derived from the time since
- * this date, which keeps terms and revisions below 2^53 for a long time.
+ * 2020-01-01 in Unix milliseconds. The first term after a restore from a backup is derived from the
+ * time since this date. Counting from a recent date keeps terms and revisions below 2^53 for a long
+ * time.
  */
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * After a restore, the first term encodes the time of the restore. These constants bound the terms
- * that are interpreted that way. TERM_MIN corresponds to the start of 2025, and TERM_MAX keeps the
- * revision from overflowing.
+ * The first term after a restore from a backup encodes the time of the restore. Only terms between
+ * TERM_MIN and TERM_MAX are interpreted as times. TERM_MIN corresponds to the start of 2025, and
+ * TERM_MAX keeps the derived revision from overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
@@ -57,8 +58,9 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
         return next_long_revision(term, revision);
     }
     /*
-     * If the revision is ahead of the clock, the remainder still separates two restores of the same
-     * backup.
+     * If the revision derived from the clock is too low, raise the backup's revision by a fixed
+     * amount instead. Add a clock-dependent remainder, so that two restores of the same backup
+     * still get different revisions.
      */
     return next > revision ? next
                            : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;

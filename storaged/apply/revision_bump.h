@@ -35,17 +35,20 @@
 #include "common/le.h"
 #include "common/types.h"
 
-/* Revisions per term. This should exceed a cluster's average number of revisions per millisecond.
+/*
+ * After a restore from a backup, the revision is set to the first term times this factor. That term
+ * counts milliseconds, so the factor should exceed a cluster's average number of revisions per
+ * millisecond.
  */
 #define REVISION_BUMP_PER_TERM      UINT64_C(64)
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
 
-/* The first revision with 15 digits. */
+/* The lowest revision that has 15 decimal digits. */
 #define REVISION_BUMP_SHORT_END UINT64_C(100000000000000)
 
 /*
- * Amount by which a restore raises the revision if the clock is wrong. The clock counts as wrong if
- * the revision derived from the time-based term would not exceed the current revision.
+ * Amount by which a restore from a backup raises the revision if the clock is wrong. The clock
+ * counts as wrong if the revision derived from it does not exceed the backup's revision.
  */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 

@@ -1,5 +1,6 @@
 /*
- * Stores the session table in the engine's metadata records. sessions.h documents the format.
+ * Stores the client sessions, which hold the outcomes of recent operations, in the engine's
+ * metadata records. sessions.h documents the format.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -232,8 +233,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 /*
- * Adds the size of a stored result body to the totals of its session and its chunk. A chunk is a
- * group of consecutive operation outcomes. The chunks must already be loaded.
+ * Adds the size of a stored operation result to the totals of its session and its chunk. A chunk is
+ * a group of consecutive operation outcomes. The chunks must already be loaded.
  */
 static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
@@ -241,7 +242,10 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     const struct sessions *sessions = ctx;
     struct session_chunk *chunk = NULL;
     struct session *session;
-    /* for a result body, at.number is the operation's sequence number, not a chunk number */
+    /*
+     * in the record name of a stored result, at.number is the operation's sequence number, not a
+     * chunk number
+     */
     struct session_chunk_name at;
 
     (void)value;

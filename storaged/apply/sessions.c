@@ -1,5 +1,6 @@
 /*
- * The in-memory session table.
+ * The in-memory table of client sessions, which store operation outcomes so that retries can be
+ * recognized.
  *
  * The table must be deterministic. Its behavior depends only on the sequence of recorded
  * operations, never on time, available memory or addresses.
@@ -13,8 +14,8 @@
 /* ---- changes to be flushed ----------------------------------------------------------------- */
 
 /*
- * Reserves space for `more` additional elements in the list of changed chunks, so that add_change()
- * cannot fail.
+ * Ensures that the list of records to write in the next flush has space for `more` elements, so
+ * that add_change() cannot fail.
  */
 static int reserve_changes(struct sessions *sessions, size_t more)
 {
@@ -98,8 +99,8 @@ static int remove_session(struct sessions *sessions, size_t position, struct eng
 }
 
 /*
- * Evicts the least recently used session. The last use is identified by a log index, so two
- * sessions never tie.
+ * Evicts the least recently used session. The time of last use is a log index, so two sessions
+ * never tie.
  */
 static int evict_session(struct sessions *sessions, struct engine *engine, struct ms_err *err)
 {
@@ -202,9 +203,9 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /*
-     * Reserve enough space in the list of changed chunks for two whole sessions. Evicting a session
-     * can change all of that session's chunks. Dropping old outcomes can change all of the current
-     * session's chunks.
+     * Reserve space in the list of changed records for two whole sessions. Evicting a session
+     * deletes all of its records, and dropping old outcomes can change all records of the current
+     * session.
      */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");

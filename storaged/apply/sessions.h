@@ -47,8 +47,8 @@
 #define SESSIONS_CHUNK 64
 
 /*
- * Maximum number of chunks per session. Beyond this limit, the outcomes with the lowest sequence
- * numbers are dropped, which raises the session's watermark.
+ * Maximum number of chunks per session. A chunk is a record that holds SESSIONS_CHUNK consecutive
+ * outcomes. Beyond this limit, the outcomes with the lowest sequence numbers are dropped.
  */
 #define SESSIONS_CHUNKS_MAX 1024
 
@@ -59,8 +59,8 @@
 #define SESSIONS_MAX 256
 
 /*
- * A result body is stored only if it is at most SESSIONS_BODY_MAX bytes and the session's bodies
- * stay within SESSIONS_BODIES_BYTES_MAX in total.
+ * An operation's encoded result is stored only if it is at most SESSIONS_BODY_MAX bytes. In
+ * addition, all stored results of the session must fit in SESSIONS_BODIES_BYTES_MAX.
  */
 #define SESSIONS_BODY_MAX         ((size_t)64 * 1024)
 #define SESSIONS_BODIES_BYTES_MAX ((size_t)16 * 1024 * 1024)
@@ -68,14 +68,17 @@
 #define SESSIONS_NAME_BYTES  17
 #define SESSIONS_VALUE_BYTES (16 + 8 * SESSIONS_CHUNK)
 
-/* Highest revision that fits in an encoded outcome next to the code and flags. */
+/*
+ * Highest revision that can be stored. An outcome is encoded in 64 bits, of which the result code
+ * and the flags use 8.
+ */
 #define SESSIONS_REVISION_MAX (UINT64_MAX >> 8)
 
 struct sessions;
 
 enum op_outcome_flag {
-    OUTCOME_BODY_STORED = 1,  /* the result body is stored */
-    OUTCOME_BODY_OMITTED = 2, /* the result had a body, but it was too large to store */
+    OUTCOME_BODY_STORED = 1,  /* the operation's encoded result is stored in a separate record */
+    OUTCOME_BODY_OMITTED = 2, /* the operation's encoded result was too large to store */
     /* the operation created the revision that is stored in this outcome */
     OUTCOME_WROTE = 4,
 };
@@ -92,16 +95,16 @@ struct sessions_entry {
     uint64_t ack_seq;     /* the client has received all results below this sequence number */
     raft_index log_index; /* index of the operation's log entry */
     /*
-     * the stored outcome if the operation is a retry; otherwise the new outcome, without
-     * OUTCOME_BODY_* flags
+     * For a retry, the outcome that is already stored. For a new operation, its outcome without the
+     * OUTCOME_BODY_* flags.
      */
     struct op_outcome outcome;
-    const uint8_t *body; /* result body of a new operation; borrowed */
+    const uint8_t *body; /* encoded result of a new operation; borrowed */
     size_t body_bytes;
 };
 
 enum sessions_lookup {
-    SESSIONS_NEW,       /* first occurrence: execute the operation */
+    SESSIONS_NEW,       /* the operation has not been seen before and must be executed */
     SESSIONS_DUPLICATE, /* already executed: return the stored outcome */
     /* the outcome is no longer stored, because it was acknowledged or dropped */
     SESSIONS_FORGOTTEN,
@@ -131,9 +134,9 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
                    uint64_t *seq, struct op_outcome *out);
 
 /*
- * Records an operation's outcome and the client's acknowledgment. Asserts that the operation's
- * sequence number is at least the lowest sequence number that the session still keeps. Result
- * bodies are written to, or removed from, the engine's open batch immediately. Returns MS_ENOMEM,
+ * Records an operation's outcome, and which earlier results the client has acknowledged. Asserts
+ * that the operation's sequence number is not below those that the session still keeps. Encoded
+ * results are written to or removed from the engine's open batch immediately. Returns MS_ENOMEM,
  * with the table unchanged, or an engine error.
  */
 int sessions_record(struct sessions *sessions, struct engine *engine,
@@ -146,7 +149,10 @@ int sessions_record(struct sessions *sessions, struct engine *engine,
 int sessions_body(struct engine *engine, struct ms_op_id id, struct ms_result_writer *out,
                   struct ms_err *err);
 
-/* Writes the session records that changed since the last call to the engine's open batch. */
+/*
+ * Writes all session records that have changed since the last call. The records go into the
+ * engine's open batch.
+ */
 int sessions_flush(struct sessions *sessions, struct engine *engine, struct ms_err *err);
 
 /* Returns the number of sessions, for tests and statistics. */

@@ -11,17 +11,23 @@ struct session_chunk {
     uint64_t number; /* chunk number: an operation's sequence number divided by SESSIONS_CHUNK */
     raft_index last_index;
     uint64_t watermark;
-    bool dirty; /* true if the chunk is listed in sessions->changed */
+    /*
+     * true if the chunk has changed since the last flush, and is therefore listed in
+     * sessions->changed
+     */
+    bool dirty;
     /* total size of the result bodies stored for this chunk's operations */
     size_t body_bytes;
     uint64_t slots[SESSIONS_CHUNK]; /* encoded outcomes */
 };
 
 /*
- * One client's session. The watermark is the lowest sequence number whose outcome is kept. Chunk
- * numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values, so no
- * two chunks share an array element. The most recently written chunk always exists and holds the
- * current watermark and last_index. Loading restores both values from that chunk.
+ * One client's session, which stores operation outcomes in groups called chunks. The watermark is
+ * the lowest sequence number whose outcome is kept.
+ *
+ * Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values,
+ * so no two chunks share an array element. The most recently written chunk always exists. It stores
+ * the current watermark and last_index, so that both can be restored when the session is loaded.
  */
 struct session {
     uint64_t client_id;
@@ -29,7 +35,7 @@ struct session {
     raft_index last_index;
     uint64_t newest;   /* highest chunk number in use */
     size_t body_bytes; /* total size of the result bodies stored for this session */
-    /* indexed by chunk number modulo the array size */
+    /* the groups of outcomes, indexed by chunk number modulo the array size */
     struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
 
@@ -41,7 +47,7 @@ struct session_chunk_name {
 struct sessions {
     size_t count;
     struct session *list[SESSIONS_MAX]; /* sorted by client id */
-    /* chunks that the next sessions_flush() must write, or must delete if they were dropped */
+    /* records of outcomes that the next sessions_flush() must write or delete */
     struct session_chunk_name *changed;
     size_t changed_count;
     size_t changed_capacity;
@@ -55,7 +61,7 @@ struct session *sessions_get(const struct sessions *sessions, uint64_t client_id
 /* Inserts the session of a client that has none yet. The table must not be full. */
 void sessions_insert(struct sessions *sessions, struct session *session);
 
-/* Returns the array element for the chunk with the given number. */
+/* Returns a pointer to the element of session->chunks that belongs to the given chunk number. */
 static inline struct session_chunk **session_chunk_ref(struct session *session, uint64_t number)
 {
     return &session->chunks[number % SESSIONS_CHUNKS_MAX];

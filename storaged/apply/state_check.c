@@ -1,5 +1,6 @@
 /*
- * Tallies the hashes of a state check, and stores the latest check in one metadata record.
+ * Counts the state hashes that the members report in a check for divergence, and stores the latest
+ * check in one metadata record.
  */
 #include "storaged/apply/state_check.h"
 
@@ -20,7 +21,10 @@ static bool agrees(const struct ms_check_member *member, uint64_t hash)
            hash != MS_CHECK_UNREADABLE;
 }
 
-/* Counts the support for one reported hash, and records it in the decision. */
+/*
+ * Counts the members that reported `hash`. Updates *decision if enough voters agree on that hash,
+ * or if a voter reported a different hash.
+ */
 static void weigh_hash(const struct ms_check *latest, uint64_t hash,
                        struct state_decision *decision)
 {
@@ -70,7 +74,10 @@ void state_check_evaluate(struct state_check *check)
 
 /* ---- commands ---- */
 
-/* Starts a round. Alarms carry over, except those of members that have left the cluster. */
+/*
+ * Starts a new round of comparing the members' state hashes. Existing alarms stay active, except
+ * those of members that have left the cluster.
+ */
 static void begin_round(struct state_check *check, const struct ms_check *command, raft_index index)
 {
     struct ms_check next = {.round = index,
@@ -91,7 +98,10 @@ static void begin_round(struct state_check *check, const struct ms_check *comman
     check->latest = next;
 }
 
-/* Records a member's hash. Only its first report counts, so that a decision cannot be revoked. */
+/*
+ * Records the state hash that a member reported. Only the member's first report in a round counts,
+ * so that a later report cannot overturn the round's result.
+ */
 static void add_report(struct ms_check *latest, const struct ms_check_member *report)
 {
     const size_t at = ms_check_find(latest, report->id);

@@ -1,16 +1,17 @@
 /*
- * The replicated half of a state check: collects the members' hashes and reaches a decision.
+ * State check: detects divergence by comparing hashes of the members' states. This file holds the
+ * replicated part, which collects the hashes and decides which one is correct.
  *
  * Reports are log entries, so every member reaches the same decision at the same index. A decision
  * is conclusive if a majority of the voters report the same hash, and if that majority does not
- * depend on copies. A member that was just filled from a snapshot only repeats what its source
- * believed. The agreeing voters that are not copies must therefore outnumber all voters that do not
- * agree.
+ * depend on copies. A copy is a member whose state was recently received as a snapshot. Its hash
+ * only repeats that of the sender. The agreeing voters that are not copies must therefore outnumber
+ * all voters that do not agree.
  *
  * Two kinds of CORRUPT alarm follow from the decision:
  *
- *   - A member that disagrees with a conclusive decision has an alarm until it agrees with one.
- * This alarm rejects no commands, because the majority is known to be healthy.
+ *   - A member that disagrees with a conclusive decision has an alarm until it agrees with a later
+ * one. This alarm rejects no commands, because the majority is known to be healthy.
  *   - If the voters disagree and the round ends without a conclusive decision, the check is
  *     disputed. This is an alarm for member 0, as in etcd, and it rejects all changes by clients.
  */
@@ -23,13 +24,22 @@
 
 #include "common/kv/state_check.h"
 
-/* What the reports of the current round show so far. A conclusive decision never changes. */
+/*
+ * The result so far of the current round of comparing the members' state hashes. The result is
+ * conclusive once enough voters agree, and never changes after that.
+ */
 struct state_decision {
     bool is_conclusive;
-    bool is_complete;  /* every voter has reported */
-    bool has_conflict; /* two voters disagree, and the decision is not conclusive */
-    uint64_t hash;     /* the majority's hash, if the decision is conclusive */
-    size_t agreeing;   /* number of voters and learners with that hash that are not copies */
+    bool is_complete; /* true if every voter has reported its state hash */
+    /* true if two voters reported different hashes and no hash has enough support yet */
+    bool has_conflict;
+    /* the hash that the majority reported; valid only if is_conclusive is true */
+    uint64_t hash;
+    /*
+     * number of voters and learners that reported `hash`, not counting those whose state was
+     * recently received as a snapshot
+     */
+    size_t agreeing;
 };
 
 struct state_check {
@@ -43,12 +53,15 @@ void state_check_evaluate(struct state_check *check);
 /* Applies the decoded body of the MS_COMMAND_STATE_CHECK at the given log index. */
 void state_check_apply(struct state_check *check, const struct ms_check *command, raft_index index);
 
-/* Returns true if the check has raised an alarm for the member, or for the cluster if id is 0. */
+/*
+ * Returns true if the comparison of state hashes has raised an alarm for member `id`. An id of 0
+ * stands for the whole cluster.
+ */
 bool state_check_has_alarm(const struct state_check *check, node_id id);
 
 /*
- * Clears an alarm on behalf of the operator. The alarm must be active. Clearing the alarm of the
- * cluster also abandons the current round.
+ * Clears an active alarm at the operator's request. Clearing the cluster-wide alarm, which has id
+ * 0, also abandons the current round of comparing state hashes.
  */
 void state_check_disarm(struct state_check *check, node_id id);
 

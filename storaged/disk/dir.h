@@ -20,9 +20,10 @@
 int disk_dir_open(const char *path, int *out_fd, struct ms_err *err);
 
 /*
- * Checks that a directory is safe for a library that opens every file in it. Returns MS_ECORRUPT if
- * the directory contains a special file such as a FIFO, which would block the library forever. A
- * missing directory is not an error. Returns MS_EIO if the directory cannot be read.
+ * Checks that a directory can safely be passed to a library that opens every file in it. Returns
+ * MS_ECORRUPT if the directory contains a special file such as a FIFO, because opening that file
+ * would block forever. A missing directory is not an error. Returns MS_EIO if the directory cannot
+ * be read.
  */
 int disk_dir_check(const char *path, struct ms_err *err);
 

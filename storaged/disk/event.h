@@ -1,5 +1,5 @@
 /*
- * Wakes one of storaged's threads from another, through a non-blocking eventfd.
+ * Lets one storaged thread wake another through a non-blocking eventfd.
  */
 #ifndef METASTORE_STORAGED_DISK_EVENT_H
 #define METASTORE_STORAGED_DISK_EVENT_H

@@ -1,5 +1,5 @@
 /*
- * Engine-independent part of the state directory.
+ * The part of managing the key-value state's directories that is the same for all engines.
  */
 #include "storaged/engine/state_dir.h"
 

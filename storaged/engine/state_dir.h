@@ -20,7 +20,10 @@
 
 #define STATE_DIR_PATH_BYTES (4096 + 128)
 
-/* The location of one state (an LMDB environment or a RocksDB database). */
+/*
+ * The location of one copy of the key-value state, which is an LMDB environment or a RocksDB
+ * database.
+ */
 struct state_location {
     /* unique number of this state, which is also used in the name of its directory */
     uint64_t epoch;
@@ -36,13 +39,13 @@ struct state_dir_ops {
                          const char **invalid_reason, struct ms_err *err);
     int (*create)(const struct state_dir *state_dir, const char *path, struct engine **out,
                   struct ms_err *err);
-    /* Writes a shutdown checkpoint. NULL if the engine does not need one. */
+    /* Saves an in-memory state to disk at shutdown. NULL if the engine does not need this step. */
     int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                       struct ms_err *err);
     /*
-     * True if the state survives a power failure, up to the last flush. A durable state that
-     * contradicts the log indicates corruption. A non-durable state that contradicts the log is
-     * just stale and is rebuilt.
+     * True if the state survives a power failure, up to the last flush. This flag decides what it
+     * means if the state contradicts the Raft log. A durable state is then corrupt. A non-durable
+     * state is merely stale and is rebuilt.
      */
     bool durable;
     bool shared; /* true if other processes can read the state's files directly */
@@ -51,16 +54,17 @@ struct state_dir_ops {
 /* Every implementation embeds this struct as its first member and initializes it. */
 struct state_dir {
     const struct state_dir_ops *ops;
-    int dir_fd;                   /* descriptor of `directory`, owned by the implementation */
-    struct state_location in_use; /* the state that is in use; its epoch is 0 if there is none */
-    /* true if the state in use was loaded from a shutdown checkpoint */
+    int dir_fd; /* descriptor of `directory`, owned by the implementation */
+    /* the copy of the key-value state that is in use; its `epoch` field is 0 if there is none */
+    struct state_location in_use;
+    /* true if the state in use was loaded from the file that was saved at the last shutdown */
     bool from_checkpoint;
     char directory[STATE_DIR_PATH_BYTES - 32];
 };
 
 /*
- * Closes the state directory, whose engines must already be closed. Pass true for `stopped` in a
- * graceful shutdown, which allows the implementation to delete data that can be rebuilt from
+ * Closes the state directory. Its engines must already be closed. Pass true for `stopped` in a
+ * graceful shutdown. The implementation is then allowed to delete data that can be rebuilt from
  * snapshots and the log. Accepts NULL.
  */
 void state_dir_close(struct state_dir *state_dir, bool stopped);
@@ -82,20 +86,20 @@ int state_dir_open_existing(struct state_dir *state_dir, struct engine **out,
                             const char **invalid_reason, struct ms_err *err);
 
 /*
- * Creates a new, empty state and starts using it. Each call creates a new numbered directory (an
- * epoch). Returns MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
+ * Creates a new, empty key-value state in a new numbered directory, and starts using it. Returns
+ * MS_ENOSPC, MS_EIO or MS_ENOMEM on failure.
  */
 int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_err *err);
 
 /*
- * Removes all states except the state in use. Call it when recovery is complete. Returns MS_EIO on
- * failure.
+ * Removes all copies of the key-value state except the one in use. Call this function when recovery
+ * is complete. Returns MS_EIO on failure.
  */
 int state_dir_remove_unused(struct state_dir *state_dir, struct ms_err *err);
 
 /*
- * Creates the directory for a new state next to the state in use. Returns MS_ENOSPC or MS_EIO on
- * failure.
+ * Creates the directory for a new copy of the key-value state, next to the copy in use. Returns
+ * MS_ENOSPC or MS_EIO on failure.
  */
 int state_dir_new_epoch(struct state_dir *state_dir, struct state_location *out,
                         struct ms_err *err);
@@ -106,29 +110,31 @@ int state_dir_create_engine(const struct state_dir *state_dir,
                             struct ms_err *err);
 
 /*
- * Starts using the state at the given location. Returns the directory number (epoch) of the
- * previously used state.
+ * Starts using the copy of the key-value state at the given location. Returns the directory number
+ * of the copy that was used before.
  */
 uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_location *location);
 
 /*
- * Removes a state that is not in use. A missing state is not an error. May be called from any
- * thread. Returns MS_EIO on failure.
+ * Removes the copy of the key-value state that has directory number `epoch`. That copy must not be
+ * in use. A missing copy is not an error. Any thread can call this function. Returns MS_EIO on
+ * failure.
  */
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err);
 
-/* Returns the epoch (directory number) of the state in use. */
+/* Returns the number of the directory that holds the key-value state in use. */
 uint64_t state_dir_epoch(const struct state_dir *state_dir);
 
 /*
- * Returns the directory from which other processes read the state in use, or "" if they must read
- * through storaged. The string is valid until the state is switched or closed.
+ * Returns the directory from which other processes read the current key-value state, or "" if they
+ * must read through storaged. The string is valid until state_dir_switch() or state_dir_close() is
+ * called.
  */
 const char *state_dir_path(const struct state_dir *state_dir);
 
 /*
- * Starts using the existing state with the given epoch (directory number). Only implementations of
- * struct state_dir call this function.
+ * Starts using the existing copy of the key-value state that has directory number `epoch`. Only
+ * implementations of struct state_dir call this function.
  */
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch);
 

@@ -1,9 +1,10 @@
 /*
- * The hash is the sum of one XXH3 value per item of an engine export.
+ * The state hash is the sum of one XXH3 value for each item that engine_snapshot_export() delivers.
  *
- * Of a key's versions at or below the compact revision, only the newest is readable, and only if it
- * is not a tombstone. An export lists the revisions of all keys before the changes. The superseded
- * versions are therefore collected from the keys, and skipped when their changes arrive.
+ * Unreadable versions must not be hashed. Of a key's versions at or below the compact revision,
+ * only the newest is readable, and only if it is not a tombstone. The export first lists each key
+ * with its revisions, and then lists the changes. The unreadable versions are noted in the first
+ * phase, so that their changes can be skipped in the second.
  */
 #include "storaged/engine/state_hash.h"
 
@@ -14,7 +15,10 @@
 #include "common/array.h"
 #include "common/le.h"
 
-/* The seeds that keep the kinds of item apart. */
+/*
+ * Each kind of item is hashed with its own seed, so that items of different kinds with the same
+ * bytes get different hashes.
+ */
 enum item_seed {
     SEED_META = 1,
     SEED_RECORD = 2,
@@ -28,10 +32,20 @@ struct hasher {
     const atomic_bool *cancel;
     uint64_t compact_revision;
     uint64_t sum;
-    uint64_t key_hash; /* identifies the current key, which may span several calls */
-    /* the current key's newest version so far at or below the compact revision; revision 0: none */
+    /*
+     * hash of the current key, which detects when consecutive on_key() calls deliver the same key
+     */
+    uint64_t key_hash;
+    /*
+     * Newest version of the current key seen so far that is at or below the compact revision. Its
+     * revision is 0 if there is no such version.
+     */
     struct engine_rev base;
-    struct engine_rev *dead; /* superseded versions; sorted when the first change arrives */
+    /*
+     * versions that history compaction has made unreadable; sorted when the export delivers its
+     * first change
+     */
+    struct engine_rev *dead;
     size_t dead_count;
     size_t dead_capacity;
     size_t dead_next;
@@ -55,7 +69,10 @@ static int check_canceled(const struct hasher *hasher, struct ms_err *err)
                : MS_OK;
 }
 
-/* The other records hold estimates and bookkeeping that clients cannot observe. */
+/*
+ * Returns true if metadata records with this tag are included in the state hash. The excluded
+ * records hold only estimates and bookkeeping that clients cannot observe.
+ */
 static bool is_hashed(uint8_t tag)
 {
     return tag == ENGINE_RECORD_LEASE || tag == ENGINE_RECORD_ATTACHED ||

@@ -1,11 +1,11 @@
 /*
  * The hash that members compare to detect divergence.
  *
- * The hash covers everything that clients can observe: the revision counters, every version of a
- * key that is still readable, leases, alarms and stored results. It omits the history that is
- * compacted but not yet removed, so it depends on neither the engine nor the progress of physical
- * compaction. The bytes are read from the engine each time, so that corruption at rest is found
- * too.
+ * The hash covers everything that clients can observe: the revision counters, every readable
+ * version of a key, leases, alarms and stored results. It omits history that is compacted but not
+ * yet physically removed. The hash is therefore the same for every engine, however far that removal
+ * has progressed. All data is read from the engine each time, so the hash also reveals corruption
+ * of stored data.
  *
  * Members with different builds must compute the same hash. Any change to what is hashed, or how,
  * therefore needs a new cluster version.
@@ -19,17 +19,20 @@
 #include "common/err.h"
 #include "storaged/engine/engine.h"
 
-/* Maximum number of versions that may be waiting for physical compaction during a hash. */
+/*
+ * Maximum number of key versions that are compacted but not yet physically removed. Hashing fails
+ * if the state contains more.
+ */
 #define STATE_HASH_DEAD_MAX ((size_t)1 << 19)
 
 /*
- * Hashes an open snapshot, which counts as its one export. May be called from any thread. The hash
- * is never 0.
+ * Hashes an open snapshot. This exports the snapshot, which is possible only once. Any thread can
+ * call this function. The hash is never 0.
  *
  *   MS_EAGAIN    *cancel became true (cancel may be NULL)
  *   MS_EFULL     physical compaction lags by more than STATE_HASH_DEAD_MAX versions
  *   MS_ECORRUPT  the engine cannot read its own data
- *   other        MS_ENOMEM, or an engine error that says nothing about the state
+ *   other        MS_ENOMEM, or an engine error that does not indicate corruption
  */
 int state_hash(const struct engine *engine, struct engine_snapshot *snapshot,
                const atomic_bool *cancel, uint64_t *out, struct ms_err *err);

@@ -10,12 +10,12 @@
 #include "storaged/engine/engine.h"
 
 /*
- * Reads the cluster version as of the last commit. Returns MS_ECORRUPT for an invalid record, or an
- * engine error.
+ * Reads the cluster version as of the last engine commit. Returns MS_ECORRUPT for an invalid
+ * record, or an engine error.
  */
 int version_record_load(struct engine *engine, uint32_t *out, struct ms_err *err);
 
-/* Writes the cluster version in the open batch. */
+/* Writes the cluster version in the open engine batch. */
 int version_record_store(struct engine *engine, uint32_t version, struct ms_err *err);
 
 /* Writes the record for a version to a sink. Returns the sink's error on failure. */

@@ -1,5 +1,6 @@
 /*
- * Validates LOG_APPEND, LOG_SNAPSHOT and LOG_CONF messages and stages them in the log store.
+ * Validates LOG_APPEND, LOG_SNAPSHOT and LOG_CONF messages and stages them, which means buffering
+ * them in the log store for the next sync.
  */
 #include "storaged/log/append_staging.h"
 
@@ -31,7 +32,7 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq)
     }
 }
 
-/* Decodes the next entries of the message into staging->chunk. */
+/* Decodes the next group of entries from raftd's current message into staging->chunk. */
 static int decode_chunk(struct append_staging *staging)
 {
     staging->chunk_count = 0;
@@ -60,9 +61,11 @@ static int decode_chunk(struct append_staging *staging)
 }
 
 /*
- * Marks the data directory before the log receives an entry that raises the cluster version. The
- * entries after it may be acknowledged before this node applies any of them, so an older build must
- * not open this log. A version that this build does not support stops the applier instead.
+ * If an entry raises the cluster version, records that version in the data directory before the
+ * entry is written to the log. This keeps an older build from opening the log. Waiting until the
+ * entry is applied would be too late, because later entries can be acknowledged before then. A
+ * version that this build does not support is not recorded. storaged stops when it tries to apply
+ * such an entry.
  */
 static int require_versions(const struct append_staging *staging, struct ms_err *err)
 {
@@ -99,8 +102,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
             return rc;
         }
         /*
-         * Stage the hard state with the message's last chunk of entries, because the commit index
-         * in the hard state may refer to the last entry.
+         * Pass the hard state to the log store together with the message's last group of entries,
+         * because the commit index in the hard state can refer to the last entry.
          */
         hard_state =
             staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;

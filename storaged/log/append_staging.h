@@ -1,10 +1,10 @@
 /*
- * Append staging: validates one message from raftd's log link and stages it in the log store,
- * meaning that the data is buffered for the next sync.
+ * Append staging: validates one log write message from raftd and stages it in the log store.
+ * Staging means buffering the data for the next sync.
  *
- * A message may contain more entries than fit into one batch. Such a message is staged in chunks,
- * with a sync whenever the batch is full. struct append_staging remembers between calls how much of
- * the message has been staged.
+ * A message can contain more entries than the log store can buffer. Such a message is staged in
+ * chunks, with a sync whenever the buffer is full. struct append_staging remembers between calls
+ * how much of the message has been staged.
  */
 #ifndef METASTORE_STORAGED_LOG_APPEND_STAGING_H
 #define METASTORE_STORAGED_LOG_APPEND_STAGING_H
@@ -33,7 +33,8 @@ typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
  * into the `message` field, and releases that message once `busy` is false again.
  */
 struct append_staging {
-    append_staging_claim *claim; /* Callback supplied by the caller. */
+    /* Callback that protects a received snapshot from removal. The caller supplies it. */
+    append_staging_claim *claim;
     void *ctx;
     const char *node_dir; /* Borrowed. The data directory that contains the log. */
     bool busy;
@@ -41,19 +42,21 @@ struct append_staging {
     struct ms_entries entries;
     uint32_t entries_left; /* Number of entries in the message that are not yet decoded. */
     raft_index next_index;
-    bool has_chunk; /* True if `chunk` is decoded but not yet passed to the log store. */
+    /* True if the entries in `chunk` are decoded but not yet passed to the log store. */
+    bool has_chunk;
     size_t chunk_count;
     struct log_entry chunk[APPEND_STAGING_CHUNK_ENTRIES];
 };
 
 /*
- * Starts staging the message that was received into staging->message. Stores the message's sequence
+ * Prepares to pass the message in staging->message to the log store. Stores the message's sequence
  * number in *seq.
  */
 void append_staging_begin(struct append_staging *staging, uint64_t *seq);
 
 /*
- * Stages the remaining part of the current message. Returns:
+ * Stages the remaining part of the current message, which means buffering it in the log store for
+ * the next sync. Returns:
  *
  *   MS_OK      The whole message is staged (a snapshot is already durable), and busy is false.
  *   MS_EAGAIN  The store must be synced first. Call again after log_store_sync().

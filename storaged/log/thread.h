@@ -25,19 +25,26 @@
 
 struct log_thread;
 
-/* The log thread syncs once this many bytes are staged, even if more messages are waiting. */
+/* The log thread syncs once this many bytes are buffered, even if more messages are waiting. */
 #define LOG_THREAD_BATCH_BYTES (1u << 20)
 
 struct log_thread_options {
     /* Borrowed. Only the log thread may write to the store until the thread is stopped. */
     struct log_store *store;
-    struct ms_metrics *metrics;  /* Borrowed. May be NULL. */
-    append_staging_claim *claim; /* Called on the log thread, with `ctx` as its first argument. */
+    struct ms_metrics *metrics; /* Borrowed. May be NULL. */
+    /*
+     * Callback that protects a received snapshot from removal. It is called on the log thread, with
+     * `ctx` as its first argument.
+     */
+    append_staging_claim *claim;
     void *ctx;
     const char *node_dir; /* Borrowed. The data directory that contains the log. */
 };
 
-/* A new log link, and the configuration to send in the link's initial LOG_STATE message. */
+/*
+ * A new IPC link between raftd and the log thread, and the cluster configuration to send in the
+ * link's initial LOG_STATE message.
+ */
 struct log_thread_link {
     struct ms_link link;
     size_t conf_bytes;
@@ -54,7 +61,7 @@ struct log_thread_snapshot_done {
     raft_index compact_index; /* Last index to remove, or 0 for no log compaction. */
 };
 
-/* Conditions under which raftd must stall writes. */
+/* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
     bool stalls; /* If true, pause writes now, unless writes are already being rejected. */
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */
@@ -62,8 +69,8 @@ struct log_thread_write_stall {
 };
 
 /*
- * Events that the log thread reports to its owner. Each field holds the most recent value. If an
- * event's flag is false, the fields that describe that event are zero.
+ * Events that the log thread reports to the thread that started it. Each field holds the most
+ * recent value. If an event's flag is false, the fields that describe that event are zero.
  */
 struct log_thread_events {
     bool failed; /* True if the log thread has failed and exited. The process must then exit too. */
@@ -74,50 +81,57 @@ struct log_thread_events {
     bool space_changed;
     bool full;
     struct ms_err full_reason;
-    /* If not 0, compacting the log up to this index discards the corrupt entries. */
+    /*
+     * If not 0, the log contains corrupt entries, and compacting it up to this index removes them.
+     */
     raft_index discard_to;
     bool snapshot_recorded; /* True if a log_thread_snapshot_done() request has completed. */
     uint64_t dropped;       /* Number of the last completed log_thread_drop_link() request. */
 };
 
 /*
- * Starts the log thread, initially without a link. The caller must free *out with
+ * Starts the log thread, initially without an IPC link to raftd. The caller must free *out with
  * log_thread_stop(). Returns MS_ENOMEM or MS_EIO on failure.
  */
 int log_thread_start(const struct log_thread_options *options, struct log_thread **out,
                      struct ms_err *err);
 
 /*
- * Passes a new link to the log thread, which takes ownership of the link's resources even on
- * failure. The thread first makes all messages on the old link durable, and then sends LOG_STATE as
- * the first message on the new link. Returns MS_OK or MS_ENOMEM. Only the owner may call this.
+ * Passes a new IPC link from raftd to the log thread, which takes ownership of the link's resources
+ * even on failure. The thread first makes all messages on the old link durable, and then sends
+ * LOG_STATE as the first message on the new link. Returns MS_OK or MS_ENOMEM. Call this function
+ * only from the thread that started the log thread.
  */
 int log_thread_take_link(struct log_thread *thread, const struct log_thread_link *link);
 
 /*
- * Requests that the link be closed because raftd has died. The log thread first makes durable all
- * messages that raftd had published. Returns a request number, which appears in
- * log_thread_events.dropped once the link is closed. Only the owner may call this.
+ * Asks the log thread to close its IPC link because raftd has died. All messages that raftd had
+ * already sent are made durable first. Returns a request number, which appears in
+ * log_thread_events.dropped once the link is closed. Call this function only from the thread that
+ * started the log thread.
  */
 uint64_t log_thread_drop_link(struct log_thread *thread);
 
 /*
  * Asks the log thread to record a durable snapshot and compact the log. Completion is reported in
- * log_thread_events.snapshot_recorded. Only the owner may call this.
+ * log_thread_events.snapshot_recorded. Call this function only from the thread that started the log
+ * thread.
  */
 void log_thread_snapshot_done(struct log_thread *thread,
                               const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Reports that an already applied entry is unreadable. Logs `cause` and requests a
- * log_store_rotate(), whose completion is reported in log_thread_events.discard_to. Returns false,
- * and does nothing, if the store cannot discard this kind of error. Any thread may call this.
+ * Reports that an already applied entry is unreadable. Logs `cause` and asks the log thread to call
+ * log_store_rotate(). Completion is reported in log_thread_events.discard_to. If the store cannot
+ * recover from this kind of error by discarding entries, does nothing and returns false. Any thread
+ * can call this function.
  */
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
 
 /*
- * Sets the write stall conditions. They stay in effect until the next call, even if the link is
- * replaced. Only the owner may call this.
+ * Sets the conditions under which raftd must pause writes. They stay in effect until the next call,
+ * even if the link to raftd is replaced. Call this function only from the thread that started the
+ * log thread.
  */
 void log_thread_set_write_stall(struct log_thread *thread,
                                 struct log_thread_write_stall write_stall);
@@ -129,8 +143,8 @@ int log_thread_fd(const struct log_thread *thread);
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*
- * Makes the messages waiting on the link durable, unless the disk is full. Then stops and frees the
- * log thread. `thread` may be NULL.
+ * Makes the messages that raftd has already sent durable, unless the disk is full. Then stops and
+ * frees the log thread. Accepts NULL.
  */
 void log_thread_stop(struct log_thread *thread);
 

@@ -11,12 +11,16 @@
 struct log_thread_requests {
     bool stop;
     bool drop_link;
-    uint64_t drop_number;         /* Number of the latest request to drop the link. */
+    /* Sequence number of the latest request to close the link to raftd. */
+    uint64_t drop_number;
     struct log_thread_link *link; /* New link (owned), or NULL. */
     bool rotate;
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
-    /* log_thread_take_requests() does not clear this field. */
+    /*
+     * Conditions under which raftd must pause writes. Unlike the other requests, this field is not
+     * cleared by log_thread_take_requests().
+     */
     struct log_thread_write_stall write_stall;
 };
 
@@ -27,12 +31,15 @@ struct log_thread {
     int request_fd;
     int event_fd;
     pthread_mutex_t lock; /* Protects `requests` and `events`. */
-    /* Number of log_thread_drop_link() calls so far. Only the owner uses this field. */
+    /*
+     * Number of log_thread_drop_link() calls so far. Only the thread that started the log thread
+     * uses this field.
+     */
     uint64_t drops;
     struct log_thread_requests requests;
     struct log_thread_events events;
 
-    /* The remaining fields are private to the log thread. */
+    /* The IPC link to raftd. Only the log thread uses this field and the following ones. */
     struct ms_link link;
     bool draining; /* True while the remaining messages of a dead raftd are processed. */
     struct log_thread_requests pending;
@@ -43,7 +50,10 @@ struct log_thread {
     uint64_t durable_seq; /* Sequence number of the last durable message. */
     uint64_t acked_seq;
     enum ms_log_space_level space_level;
-    /* The LOG_SPACE message derived from space_level and the write stall conditions. */
+    /*
+     * The LOG_SPACE message that raftd should receive, based on space_level and on whether writes
+     * must be paused.
+     */
     struct ms_log_space space;
     struct ms_log_space reported_space; /* The last LOG_SPACE message sent on the current link. */
     struct log_store_stats last_stats;

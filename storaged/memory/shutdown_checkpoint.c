@@ -44,8 +44,9 @@
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
- * Writing the shutdown checkpoint has a time limit. Once 1/ESTIMATE_AFTER_DIVISOR of that time has
- * passed, the write is abandoned if its speed so far is too low to finish in time.
+ * Writing the shutdown checkpoint has a time limit. After 1/ESTIMATE_AFTER_DIVISOR of that time,
+ * the total duration is estimated from the speed so far. The write is abandoned if the estimate
+ * exceeds the limit.
  */
 #define ESTIMATE_AFTER_DIVISOR 8
 
@@ -75,7 +76,7 @@ struct copy {
     int to;
     off_t to_at;
     uint64_t len_bytes;
-    uint64_t budget_ms; /* Time limit, or 0 for none. */
+    uint64_t budget_ms; /* Time limit for the copy, or 0 for no limit. */
 };
 
 static bool is_too_slow(const struct copy *copy, uint64_t done, struct ms_instant began)
@@ -136,8 +137,8 @@ out:
 /* ---- writing ------------------------------------------------------------------------------- */
 
 /*
- * Fails if the checkpoint would use more than half of the free disk space, because the log has
- * priority for that space.
+ * Fails if the checkpoint would use more than half of the free disk space. The remaining space is
+ * left for the Raft log.
  */
 static int check_space(int fd, uint64_t len_bytes, struct ms_err *err)
 {
@@ -166,7 +167,7 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     uint8_t encoded[HEADER_BYTES];
     int rc;
 
-    (void)unlink(path); /* If this fails, the open() below reports the error. */
+    (void)unlink(path); /* If unlink() fails, the open() below reports the error. */
     copy.to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (copy.to < 0) {
         return DISK_IO_ERROR(err, "cannot create %s", path);
@@ -183,7 +184,10 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
     }
     (void)close(copy.to);
     if (rc != MS_OK) {
-        /* If unlink() fails, the remaining file has no header and is ignored. */
+        /*
+         * If unlink() fails, the partial checkpoint stays on disk. The next startup ignores that
+         * file, because it has no header.
+         */
         (void)unlink(path);
     }
     return rc;
@@ -192,8 +196,8 @@ int shutdown_checkpoint_write(const char *path, const struct shutdown_checkpoint
 /* ---- reading ------------------------------------------------------------------------------- */
 
 /*
- * Reads and verifies the header. header->data_id is the expected data directory id on input. The
- * other fields are outputs.
+ * Reads and verifies the checkpoint's header. The caller sets header->data_id to the expected id of
+ * the data directory. This function fills in the other fields.
  */
 static int read_header(int fd, const char *path, struct header *header, struct ms_err *err)
 {
@@ -217,7 +221,10 @@ static int read_header(int fd, const char *path, struct header *header, struct m
                       path);
 }
 
-/* Creates an empty file. LMDB initializes an empty lock file when it opens the environment. */
+/*
+ * Creates an empty file named `name` in dir_fd. An empty file is also valid as LMDB's lock file,
+ * which LMDB initializes when it opens the environment.
+ */
 static int create_in(int dir_fd, const char *name, int *out, struct ms_err *err)
 {
     *out = openat(dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);

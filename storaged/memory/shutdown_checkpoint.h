@@ -3,8 +3,8 @@
  *
  * A graceful shutdown writes the checkpoint, and the next startup loads it instead of replaying the
  * log. The checkpoint is only an optimization. Snapshots and the log remain authoritative, so the
- * file is never synced. A checksum detects an incomplete file. As with any state, the caller must
- * verify that the log is contiguous with the loaded state.
+ * file is never synced. A checksum detects an incomplete file. After loading the checkpoint, the
+ * caller must verify that the Raft log continues from the loaded state without a gap.
  */
 #ifndef METASTORE_STORAGED_MEMORY_SHUTDOWN_CHECKPOINT_H
 #define METASTORE_STORAGED_MEMORY_SHUTDOWN_CHECKPOINT_H

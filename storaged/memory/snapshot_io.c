@@ -15,11 +15,11 @@
 #include "storaged/engine/version_record.h"
 #include "storaged/memory/private.h"
 
-/* An export starts a new read transaction after this many items or bytes. */
+/* A snapshot export starts a new LMDB read transaction after this many items or bytes. */
 #define SLICE_ITEMS 2048
 #define SLICE_BYTES (256 * 1024)
 
-/* An installation commits after this many items or bytes. */
+/* A snapshot installation commits its LMDB write transaction after this many items or bytes. */
 #define INSTALL_ITEMS 16384
 #define INSTALL_BYTES (UINT64_C(4) << 20)
 
@@ -160,7 +160,10 @@ static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
                                     "memory engine: cannot renew the snapshot's read transaction");
 }
 
-/* Exports the revisions of the walker's current key, up to the snapshot's revision. */
+/*
+ * Exports the revisions of the key that the iteration has reached. Revisions newer than the
+ * snapshot are skipped.
+ */
 static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_walker *walker,
                        const struct engine_sink *sink, size_t *count, struct ms_err *err)
 {
@@ -326,7 +329,10 @@ static int install_commit(struct memory_engine *engine, struct ms_err *err)
     return memory_commit(engine, err);
 }
 
-/* Ensures that a write transaction is open and has space for one more item of `bytes`. */
+/*
+ * Ensures that a write transaction is open and has space for one more snapshot item of size
+ * `bytes`.
+ */
 static int install_prepare(struct memory_engine *engine, uint64_t bytes, struct ms_err *err)
 {
     struct memory_install *install = engine->install;

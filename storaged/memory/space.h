@@ -20,20 +20,26 @@
 #include "common/err.h"
 
 /*
- * A limit on the total size of several engines' files, which acts like the size of a tmpfs. A
- * cgroup's memory limit needs it, because the kernel kills a process that exceeds that limit.
+ * A limit on the total size of the files of several memory engines. The limit keeps tmpfs usage
+ * within a cgroup's memory limit. Exceeding the cgroup's limit would not cause a write error.
+ * Instead, the kernel would kill the process.
  */
 struct memory_quota {
     uint64_t max_bytes;
-    _Atomic uint64_t used_bytes; /* A snapshot is installed on another thread. */
+    /*
+     * Total allocated size of the engines' files. This field is atomic because snapshot
+     * installation grows a file on another thread.
+     */
+    _Atomic uint64_t used_bytes;
 };
 
 struct memory_space {
-    struct memory_quota *quota; /* Borrowed, or NULL. It counts reserved_bytes. */
-    MDB_env *env;               /* Borrowed. */
-    uint64_t limit_bytes;       /* The store is full when used_bytes exceeds this limit. */
-    uint64_t map_bytes;         /* Size of the memory map, which is the maximum file size. */
-    uint64_t reserved_bytes;    /* Bytes allocated from the start of the file. */
+    /* The quota that reserved_bytes is charged to (borrowed), or NULL if there is no quota. */
+    struct memory_quota *quota;
+    MDB_env *env;            /* Borrowed. */
+    uint64_t limit_bytes;    /* The store is full when used_bytes exceeds this limit. */
+    uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
+    uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
     uint64_t wanted_bytes; /* File size that the last memory_space_ensure() call asked for. */
     /* Number of LMDB commits since the memory usage was last measured. */
@@ -61,11 +67,14 @@ int memory_space_init(struct memory_space *space, MDB_env *env, uint64_t limit_b
 
 /*
  * Ensures that a write transaction can use up to need_bytes of new pages. Call this before the
- * transaction begins. Returns MS_ENOSPC if the transaction could touch unallocated pages.
+ * transaction begins. Returns MS_ENOSPC if that much space cannot be guaranteed.
  */
 int memory_space_ensure(struct memory_space *space, uint64_t need_bytes, struct ms_err *err);
 
-/* Updates the usage after a commit. This is cheap while the file is well below the limit. */
+/*
+ * Updates the memory usage figures after an LMDB commit. The call is cheap while the file size is
+ * well below the memory limit.
+ */
 void memory_space_committed(struct memory_space *space);
 
 /*
@@ -74,7 +83,10 @@ void memory_space_committed(struct memory_space *space);
  */
 int memory_space_measure(struct memory_space *space, struct ms_err *err);
 
-/* Moves the allocated bytes from the current quota to `quota`. Either may be NULL. */
+/*
+ * Charges the file's allocated bytes to `quota` instead of to the previous quota. NULL stands for
+ * no quota.
+ */
 void memory_space_set_quota(struct memory_space *space, struct memory_quota *quota);
 
 #endif

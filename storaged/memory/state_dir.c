@@ -52,15 +52,16 @@ struct memory_state_dir {
     bool marker_is_new;
     char name[NAME_BYTES]; /* Name of the state directory within its parent. */
     uint64_t limit_bytes;
-    struct memory_quota quota; /* max_bytes is 0 if there is no quota. */
+    /* Limit on the total size of the engine's files. quota.max_bytes is 0 if there is no limit. */
+    struct memory_quota quota;
     const char *invalid_reason;
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
     char node_dir[STATE_DIR_PATH_BYTES];
     char fallback_path[STATE_DIR_PATH_BYTES]; /* The state directory in the data directory. */
     /*
-     * True if the previous storaged process crashed. The contents of the shutdown checkpoint may
-     * have caused that crash.
+     * True if the previous storaged process crashed. The shutdown checkpoint is then not trusted,
+     * because its contents may have caused the crash.
      */
     bool checkpoint_is_suspect;
     uint64_t data_id;
@@ -163,7 +164,8 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
 /* ---- validation ---------------------------------------------------------------------------- */
 
 /*
- * Sets *out to the reason why the previous state cannot be reused, or to NULL if it can be reused.
+ * Sets *out to the reason why the state left by the previous storaged cannot be reused. Sets *out
+ * to NULL if that state can be reused.
  */
 static int find_invalid_reason(const struct memory_state_dir *dir,
                                const struct memory_state_dir_options *options, const char *expected,
@@ -199,8 +201,8 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
 }
 
 /*
- * Removes the old state, then rewrites the owner file and clears the crash marker. This order
- * ensures that an invalid state is never mistaken for a valid one.
+ * Removes the old state, then rewrites the owner file and clears the crash marker. In the opposite
+ * order, an interruption could leave an invalid state that looks valid.
  */
 static int reset_directory(struct memory_state_dir *dir, const char *expected, struct ms_err *err)
 {
@@ -230,8 +232,8 @@ static uint64_t free_bytes(int fd)
 static const char not_enough_space[] = "the memory directory has too little free space";
 
 /*
- * Returns a message that explains why the given error calls for a fallback to another directory.
- * Returns NULL if another directory would not help.
+ * Decides whether an error justifies trying another location for the state directory. If so,
+ * returns a message that gives the reason. Otherwise returns NULL.
  */
 static const char *fallback_reason_for(int rc, int sys_errno)
 {
@@ -297,8 +299,8 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     dir->limit_bytes = options->limit_bytes != 0 ? options->limit_bytes : available / 2;
     if (dir->base.in_use.epoch != 0) {
         /*
-         * Keep an existing state even if space is short. A full store still allows reads and
-         * deletes.
+         * Keep an existing state even if little space is free, by raising the memory limit to at
+         * least the state's size. A full store still allows reads and deletes.
          */
         dir->limit_bytes = dir->limit_bytes > occupied ? dir->limit_bytes : occupied;
     } else if (available <
@@ -383,7 +385,9 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
     struct memory_state_dir *dir = (struct memory_state_dir *)base;
 
     if (stopped) {
-        /* If removal fails, the next startup validates whatever remains. */
+        /*
+         * If the removal fails, the next startup checks whether the remaining files can be reused.
+         */
         (void)state_files_remove(dir->parent_fd, base->dir_fd, dir->name, NULL);
     }
     close_state_dir(dir);
@@ -412,8 +416,9 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
 }
 
 /*
- * Loads the shutdown checkpoint and makes it the current state. If there is no usable checkpoint,
- * *out is NULL. *invalid_reason is updated only if a checkpoint exists but cannot be loaded.
+ * Loads the shutdown checkpoint and makes it the current state. Sets *out to NULL if there is no
+ * usable checkpoint. If a checkpoint exists but cannot be loaded, also stores the reason in
+ * *invalid_reason.
  */
 static int open_checkpoint(struct memory_state_dir *dir, struct engine **out,
                            const char **invalid_reason, struct ms_err *err)

@@ -19,16 +19,28 @@
 
 struct memory_state_dir_options {
     const char *memory_dir; /* The --memory-dir option. */
-    /* True if --memory-dir was not set. In that case, a missing directory is not an error. */
+    /*
+     * True if --memory-dir was not given. It is then not an error if the default directory does not
+     * exist.
+     */
     bool dir_is_default;
-    /* Absolute path of the node's data directory, which is the fallback location. */
+    /*
+     * Absolute path of the node's data directory. The engine's files are stored there if memory_dir
+     * is unusable.
+     */
     const char *node_dir;
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
-    /* The engine's shares of the cgroup's memory limit, or 0; see struct ms_memory_budget. */
+    /*
+     * Limits derived from the cgroup's memory limit, or 0 for no limit. files_bytes_max limits the
+     * total size of the engine's files in tmpfs. data_bytes_max caps the default of --memory-limit.
+     */
     uint64_t files_bytes_max;
     uint64_t data_bytes_max;
-    bool exceeds_memory; /* An earlier attempt showed that the state does not fit in memory. */
+    /*
+     * True if an earlier recovery attempt showed that the state is too large for files_bytes_max.
+     */
+    bool exceeds_memory;
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };

@@ -27,7 +27,10 @@ int state_files_open_private(int base_fd, const char *name, int *out, struct ms_
  */
 int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err);
 
-/* Removes the state directory `name` in base_fd, which is open as dir_fd, with its content. */
+/*
+ * Removes a state directory and its contents. The directory is the entry `name` in the parent
+ * directory base_fd. dir_fd is an open descriptor of the directory to remove.
+ */
 int state_files_remove(int base_fd, int dir_fd, const char *name, struct ms_err *err);
 
 /*

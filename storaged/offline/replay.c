@@ -69,7 +69,10 @@ static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, con
     if (snapshot_log_suffix_is_record(name)) {
         return MS_OK;
     }
-    /* A lease attachment is named after the key's mod revision, so both must shift together. */
+    /*
+     * The name of the record that attaches a key to a lease contains the key's mod revision. When
+     * that revision is shifted, the name must be shifted too.
+     */
     if (name[0] == ENGINE_RECORD_ATTACHED && name_bytes == sizeof(shifted)) {
         uint8_t *revision = shifted + LEASE_ATTACHMENT_REVISION_OFFSET;
 
@@ -127,8 +130,9 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * An empty log entry changes the revision only if it is the first entry of a cluster that
-         * was itself restored from a backup.
+         * An empty log entry changed the revision. That happens only at the first entry of a
+         * cluster that was itself restored from a backup. The revisions up to this point keep their
+         * numbers.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -25,7 +25,8 @@ static void on_fatal_signal(int number)
 {
     ssize_t written = write(marker, "x", 1);
 
-    (void)written; /* a failed write cannot be handled here */
+    /* ignore a failed write, because a signal handler has no way to recover from it */
+    (void)written;
     for (size_t i = 0; i < SIGNAL_COUNT; i++) {
         if (signals[i] == number) {
             (void)sigaction(number, &previous_actions[i], NULL);
@@ -58,7 +59,10 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
             return ms_err_set(err, MS_EIO, errno, "cannot install the handler for signal %d",
                               signals[i]);
         }
-        if (previous.sa_handler != on_fatal_signal) { /* a second call only changes the marker */
+        /*
+         * If the handler was already installed, keep the signal action that the first call saved.
+         */
+        if (previous.sa_handler != on_fatal_signal) {
             previous_actions[i] = previous;
         }
     }

@@ -35,7 +35,7 @@ static int open_node_dir(const struct ms_config *config, int *out_fd, struct ms_
     return *out_fd < 0 ? DISK_IO_ERROR(err, "cannot open %s", config->node_dir) : MS_OK;
 }
 
-/* Makes the changes to the node's directory durable unless rc is an error, and closes dir_fd. */
+/* If rc is MS_OK, syncs the node's directory to make its changes durable. Always closes dir_fd. */
 static int sync_and_close(const struct ms_config *config, int dir_fd, int rc, struct ms_err *err)
 {
     if (rc == MS_OK && fsync(dir_fd) != 0) {
@@ -203,7 +203,10 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
     if (rc == MS_OK) {
         rc = disk_dir_open(path, &dir_fd, err);
     }
-    /* The leader's snapshot must fit as well. */
+    /*
+     * Require free space for two states: the saved copy of the diverged state, and the snapshot
+     * that the leader will send.
+     */
     if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
         rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);
     }

@@ -33,18 +33,24 @@ struct quarantine {
     bool is_active;
     bool is_state_kept;
     bool has_placeholder; /* the state is unreadable; see placeholder.h */
-    raft_index index;     /* the snapshot to rebuild from; 0 if none has been received */
+    /* log index of the leader's snapshot to rebuild from; 0 if no snapshot has been received */
+    raft_index index;
     raft_term term;
-    bool is_copy; /* NODE_FILE_COPIED exists; see MS_CHECK_COPY */
+    /*
+     * True if the state came from another member's snapshot and no state check has confirmed it
+     * yet. The file NODE_FILE_COPIED exists in that case.
+     */
+    bool is_copy;
 };
 
 /*
- * Reads the quarantine from the node's directory. A corrupt file counts as a quarantine at its
- * first step. Returns MS_EIO if the file exists but cannot be read.
+ * Reads the quarantine file from the node's directory. If the file is corrupt, the member is
+ * treated as quarantined and the repair starts from the beginning. Returns MS_EIO if the file
+ * exists but cannot be read.
  */
 int quarantine_load(const struct ms_config *config, struct quarantine *out, struct ms_err *err);
 
-/* Durably creates or replaces the file. Returns MS_ENOSPC or MS_EIO on failure. */
+/* Durably creates or replaces the quarantine file. Returns MS_ENOSPC or MS_EIO on failure. */
 int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
                      struct ms_err *err);
 
@@ -52,10 +58,15 @@ int quarantine_store(const struct ms_config *config, const struct quarantine *qu
 int quarantine_end(const struct ms_config *config, struct quarantine *quarantine,
                    struct ms_err *err);
 
-/* Durably records whether the state is an unconfirmed copy. Returns MS_ENOSPC or MS_EIO. */
+/*
+ * Durably records whether the state was copied from another member and has not yet been confirmed
+ * by a state check. Returns MS_ENOSPC or MS_EIO on failure.
+ */
 int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_err *err);
 
-/* Returns true if a state built from the snapshot at index and term can continue with the log. */
+/*
+ * Returns true if the Raft log continues without a gap from the snapshot with this index and term.
+ */
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
 
 /*
@@ -74,8 +85,9 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
                           const atomic_bool *cancel, struct ms_err *err);
 
 /*
- * Moves the states of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier attempt has
- * already filled that directory, deletes them instead. Returns MS_ENOSPC or MS_EIO on failure.
+ * Moves the state directories of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier
+ * attempt has already saved a state there, deletes the engine's state directories instead. Returns
+ * MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
 

@@ -3,8 +3,8 @@
  *
  * Export reads everything from one read view, which later writes do not affect.
  *
- * Installation turns each change into a version row and a history row. The changes contain all the
- * data. The per-key revision lists, which precede the changes in a snapshot, are therefore
+ * Installation turns each change into a version row and a history row. A snapshot also lists the
+ * revisions of each key. Those lists only repeat information from the changes, so they are
  * validated but not stored.
  */
 #include <assert.h>
@@ -102,8 +102,9 @@ static int send_reversed(const struct key_revs *at, const struct engine_sink *si
 }
 
 /*
- * Sends the revisions of a key to the snapshot sink when the key has more than ENGINE_REVS_MAX
- * revisions. Iterates backward, starting at the key's oldest version.
+ * Sends a key's revisions to the snapshot sink in ascending order, for a key with more than
+ * ENGINE_REVS_MAX revisions. RocksDB stores the newest version first, so the iterator starts at the
+ * oldest version and moves backward.
  */
 static int send_backwards(const struct engine_snapshot *snapshot, const struct key_revs *at,
                           const struct engine_sink *sink, struct ms_err *err)

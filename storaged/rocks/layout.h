@@ -143,7 +143,10 @@ size_t rocks_layout_encode_header(const struct ms_kv *kv, bool tombstone,
 int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *out,
                                 bool *tombstone);
 
-/* Header of a history value: the tombstone flag and a reference to the key's previous version. */
+/*
+ * Header of a value in the history column family. It holds the tombstone flag and a reference to
+ * the key's previous version.
+ */
 struct rocks_layout_prev {
     bool tombstone;
     bool is_known; /* False if the previous version is unknown. `revision` and `sub` are then 0. */

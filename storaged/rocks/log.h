@@ -22,9 +22,11 @@ struct rocks_log_options {
     size_t batch_bytes;
     /* The store reports low disk space while free space is below this value. */
     uint64_t reserve_bytes;
-    uint64_t buffer_bytes_max; /* Limit on the cache and on each write buffer, or 0 for none. */
-    unsigned background_jobs;  /* Maximum number of concurrent flushes and compactions. */
-    bool read_only;            /* Modify nothing, and report the store as out of disk space. */
+    /* Upper limit on the size of the block cache and of each write buffer, or 0 for no limit. */
+    uint64_t buffer_bytes_max;
+    unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */
+    /* If true, nothing is modified, and the log store reports that it is out of disk space. */
+    bool read_only;
 };
 
 #define ROCKS_LOG_BATCH_BYTES_MIN (UINT64_C(64) << 10)

@@ -117,8 +117,8 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
 }
 
 /*
- * Adds the increase of a counter since the last update to the corresponding metric. A counter that
- * has decreased belongs to a new engine and has restarted from 0.
+ * Adds to a metric the amount by which a counter has grown since the last update. If the counter
+ * has decreased, the engine was replaced and the counter restarted from 0.
  */
 static void add_growth(struct ms_metrics *metrics, enum ms_metric metric, uint64_t now,
                        uint64_t *reported)

@@ -39,7 +39,8 @@ int rocks_setup_retune(struct engine *engine, const struct ms_config *config, st
 
 /*
  * Exports the statistics of `engine`, which must be a RocksDB engine, as metrics. This takes a few
- * microseconds. *reported keeps the counter values between calls and must initially be all zero.
+ * microseconds. *reported stores the counter values from one call to the next, and must be zeroed
+ * before the first call.
  */
 void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_counters *reported,
                                 struct ms_metrics *metrics);

@@ -158,10 +158,11 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * Search for a write that starts after the invalid record. The records in later blocks are easy
-     * to find, because each block starts with a record. Within the current block, try every offset,
-     * because the invalid record's length field may be wrong. Crafted client data could make a torn
-     * write look like corruption, but never the reverse.
+     * If another write starts after the invalid record, the file is corrupt rather than torn.
+     * Records in later blocks are easy to find, because each block starts with a record. Within the
+     * current block, try every offset, because the invalid record's length field may be wrong.
+     * Client data that imitates a record could make a torn write look like corruption. It can never
+     * make corruption look like a torn write.
      */
     if (begins_in_block(&log, torn)) {
         return false;

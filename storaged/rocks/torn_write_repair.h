@@ -14,17 +14,19 @@
 
 #include "common/err.h"
 
-/* Specifies how many writes a sync may have covered when a power failure interrupted that sync. */
+/*
+ * Rule for recognizing a torn write. The rule depends on how many writes can have been unsynced
+ * when the power failed.
+ */
 enum rocks_torn_write_rule {
     /*
-     * The interrupted sync covered only one write. An invalid record followed by the start of
-     * another write is therefore corruption.
+     * At most one write was unsynced. If another write starts after an invalid record, the file is
+     * therefore corrupt.
      */
     ROCKS_TORN_WRITE_SINGLE,
     /*
-     * The interrupted sync may have covered several writes. The file is truncated at the first
-     * invalid record. The caller must be able to detect that the database has reverted to an older
-     * state.
+     * Several writes may have been unsynced. The file is truncated at the first invalid record. The
+     * caller must be able to detect that the database has reverted to an older state.
      */
     ROCKS_TORN_WRITE_MULTIPLE,
 };

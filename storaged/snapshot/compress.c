@@ -62,8 +62,8 @@ int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *pay
                              payload_bytes, LEVEL);
     if (ZSTD_isError(done)) {
         /*
-         * dst is large enough for the worst case, so the only possible error is a failed
-         * allocation.
+         * dst is large enough for any compressed output, so zstd can only have failed to allocate
+         * memory.
          */
         return no_memory(err);
     }
@@ -98,8 +98,8 @@ int snapshot_decompress(struct snapshot_decompressor *decompressor, const uint8_
                         size_t compressed_bytes, uint8_t *dst, size_t *payload_bytes)
 {
     /*
-     * One-shot decompression writes only to dst, never past its end, and allocates no window
-     * buffer.
+     * ZSTD_decompressDCtx() is safe for untrusted input. It never writes past the end of dst and
+     * allocates no window buffer.
      */
     size_t done = ZSTD_decompressDCtx(decompressor->context, dst, SNAPSHOT_CHUNK_BYTES, compressed,
                                       compressed_bytes);

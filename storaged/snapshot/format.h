@@ -43,7 +43,7 @@
 
 #define SNAPSHOT_MAGIC "MSSNAP\r\n"
 
-/* The format of cluster version 1. */
+/* Snapshot format number that is written while the cluster version is 1. */
 #define SNAPSHOT_FORMAT 2
 
 /* The old format without compression. It can be read but is no longer written. */

@@ -15,9 +15,9 @@
 
 /*
  * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
- * final SNAP_PROGRESS is sent or the transfer is canceled. A canceled receiver thread exits
- * asynchronously and can outlive its transfer. The next receiver thread starts only after the
- * canceled thread has exited, because both threads could write to the same file.
+ * final SNAP_PROGRESS is sent or the transfer is canceled. After a cancellation, the receiver
+ * thread can take some time to exit. The next receiver thread does not start until then, because
+ * otherwise both threads could write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
@@ -31,7 +31,8 @@ struct snapshot_incoming {
     uint64_t next_offset; /* Offset in the snapshot that the next SNAP_WRITE message must have. */
     bool due;
     /*
-     * The SNAP_PROGRESS message that is waiting to be sent, or else the most recently sent message.
+     * The latest SNAP_PROGRESS message, which either is waiting to be sent or has already been
+     * sent.
      */
     struct ms_snap_progress progress;
 };

@@ -69,7 +69,10 @@ bool snapshot_incoming_is_due(const struct snapshot_incoming *in);
 /* Sends the pending SNAP_PROGRESS message, if any. Returns the status of ms_link_send(). */
 int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link *link);
 
-/* Returns true if the latest transfer delivered a complete snapshot, and identifies it in *out. */
+/*
+ * Returns true if the latest transfer delivered a complete snapshot. In that case, *out identifies
+ * the snapshot.
+ */
 bool snapshot_incoming_completed(const struct snapshot_incoming *in, struct snapshot_file *out);
 
 #endif

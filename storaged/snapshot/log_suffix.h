@@ -10,8 +10,8 @@
  *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
  *
  * Membership changes and the first entry of each term are stored without data, because they are
- * meaningless to a restored cluster. These records never exist in an engine. Instead, a restore
- * applies the entries in these records (offline/replay.h).
+ * meaningless to a restored cluster. A restore does not copy these records into the engine. It
+ * applies the entries that they contain (offline/replay.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
@@ -49,7 +49,7 @@ struct snapshot_log_suffix_entry {
     uint64_t created_ms;
 };
 
-/* Returns true if a record with this name belongs to the log suffix. */
+/* Returns true if a backup record with this name holds a log entry. */
 static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 {
     return name[0] == ENGINE_RECORD_LOG_SUFFIX;

@@ -17,8 +17,11 @@
 
 enum session_state {
     SESSION_FREE = 0,
-    SESSION_WAITING, /* The session is waiting for a snapshot to be created. */
-    /* The session was rejected. It is freed after SNAP_OPENED has reported the error. */
+    SESSION_WAITING, /* The transfer is waiting for a snapshot to be created. */
+    /*
+     * The transfer was rejected. Its session is freed after SNAP_OPENED has reported the error to
+     * raftd.
+     */
     SESSION_REJECTED,
     SESSION_OPEN,
 };
@@ -27,9 +30,10 @@ struct session {
     enum session_state state;
     uint64_t id;
     raft_index min_index;
-    int status;   /* Error status of a rejected session. */
-    bool due;     /* True if the session is open but SNAP_OPENED has not been sent yet. */
-    bool corrupt; /* True if the open session's snapshot was found to be corrupt. */
+    int status; /* Error status to report if the transfer was rejected. */
+    /* True if the snapshot file is open, but SNAP_OPENED has not been sent to raftd yet. */
+    bool due;
+    bool corrupt; /* True if the snapshot that this transfer is reading was found to be corrupt. */
     int fd;       /* This field and the following ones are valid only in SESSION_OPEN. */
     struct snapshot_file file;
     size_t conf_bytes;
@@ -39,8 +43,13 @@ struct session {
 struct snapshot_outgoing {
     struct snapshot_files *files; /* borrowed */
     struct snapshot_reverify *reverify;
-    bool needs_replacement; /* See snapshot_outgoing_needs_replacement(). */
-    bool is_forbidden;      /* See snapshot_outgoing_forbid(). */
+    /*
+     * True if a corrupt snapshot was found and a new snapshot should be created. See
+     * snapshot_outgoing_needs_replacement().
+     */
+    bool needs_replacement;
+    /* True while snapshots must not be sent to followers. See snapshot_outgoing_forbid(). */
+    bool is_forbidden;
     struct session sessions[SNAPSHOT_OUTGOING_SESSIONS_MAX];
     /* Scratch space for a snapshot header, which is too large for the stack. */
     struct engine_snapshot_info info;
@@ -117,7 +126,7 @@ static struct session *find_free(struct snapshot_outgoing *out)
 /* ---- corrupt snapshots ---- */
 
 /*
- * Quarantines a corrupt snapshot by renaming it to NAME.corrupt. Marks all sessions that are
+ * Quarantines a corrupt snapshot by renaming it to NAME.corrupt. Marks all transfers that are
  * reading that snapshot as failed.
  */
 static void quarantine_snapshot(struct snapshot_outgoing *out, const struct snapshot_file *file,
@@ -201,8 +210,8 @@ static void reject(struct session *session, int status)
 }
 
 /*
- * Opens the newest snapshot for the session if the snapshot's index is high enough. Otherwise the
- * session keeps waiting.
+ * Opens the newest snapshot for a waiting transfer, if the snapshot has at least the index that the
+ * transfer requires. Otherwise the transfer keeps waiting.
  */
 static void try_open(struct snapshot_outgoing *out, struct session *session)
 {
@@ -223,7 +232,7 @@ static void try_open(struct snapshot_outgoing *out, struct session *session)
         rc = snapshot_files_read(out->files, &newest, &fd, &err);
     }
     if (rc == MS_ECORRUPT || rc == MS_ENOENT) {
-        /* The session keeps waiting until a new snapshot replaces the corrupt snapshot. */
+        /* The transfer keeps waiting until a new snapshot replaces the corrupt snapshot. */
         quarantine_snapshot(out, &newest, &err);
         return;
     }
@@ -316,7 +325,11 @@ void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden)
     out->is_forbidden = is_forbidden;
 }
 
-/* Returns true if the session is open and the log after its snapshot is small enough to retain. */
+/*
+ * Returns true if the log entries after this transfer's snapshot should be kept for the follower.
+ * That requires an open transfer of an intact snapshot, and the entries must not exceed the size
+ * limit.
+ */
 static bool retains_log(const struct session *session, struct log_store *store)
 {
     uint64_t bytes_max = session->file.size_bytes * SNAPSHOT_OUTGOING_LOG_FACTOR;

@@ -20,7 +20,10 @@
 
 struct snapshot_outgoing;
 
-/* Maximum number of concurrent sessions, including those waiting for a snapshot to be created. */
+/*
+ * Maximum number of concurrent snapshot transfers (sessions), including those that are waiting for
+ * a snapshot to be created.
+ */
 #define SNAPSHOT_OUTGOING_SESSIONS_MAX 16
 
 /*
@@ -30,7 +33,7 @@ struct snapshot_outgoing;
 int snapshot_outgoing_create(struct snapshot_files *files, struct snapshot_outgoing **out,
                              struct ms_err *err);
 
-/* Closes all sessions and frees the session table. Accepts NULL. */
+/* Ends all snapshot transfers and frees `out`. Accepts NULL. */
 void snapshot_outgoing_destroy(struct snapshot_outgoing *out);
 
 /*
@@ -39,20 +42,22 @@ void snapshot_outgoing_destroy(struct snapshot_outgoing *out);
  */
 int snapshot_outgoing_fd(const struct snapshot_outgoing *out);
 
-/* Closes all sessions. Call it when the link to raftd is lost. */
+/* Ends all snapshot transfers. Call this when the IPC link to raftd is lost. */
 void snapshot_outgoing_reset(struct snapshot_outgoing *out);
 
 /*
- * Handles SNAP_OPEN: starts a session. Returns MS_EPROTO if the session already exists. Errors from
- * ms_link_send() are passed on.
+ * Handles SNAP_OPEN, which starts a snapshot transfer (a session). Returns MS_EPROTO if that
+ * session already exists. Errors from ms_link_send() are passed on.
  */
 int snapshot_outgoing_open(struct snapshot_outgoing *out, const struct ms_snap_open *message,
                            struct ms_link *link);
-/* Handles SNAP_CLOSE: ends a session. An unknown session is ignored. */
+/*
+ * Handles SNAP_CLOSE, which ends a snapshot transfer. A message for an unknown transfer is ignored.
+ */
 void snapshot_outgoing_close(struct snapshot_outgoing *out, const struct ms_snap_close *message);
 /*
- * Handles SNAP_REVERIFY, which reports that a follower found the session's snapshot corrupt. Starts
- * verifying the file. An unknown session is ignored.
+ * Handles SNAP_REVERIFY, which reports that a follower found a transferred snapshot corrupt. Starts
+ * verifying the local file. A message for an unknown transfer is ignored.
  */
 void snapshot_outgoing_reverify(struct snapshot_outgoing *out,
                                 const struct ms_snap_reverify *message);
@@ -79,39 +84,42 @@ int snapshot_outgoing_read(struct snapshot_outgoing *out, const struct ms_snap_r
                            struct ms_link *link);
 
 /*
- * Returns true if sessions are waiting for a snapshot. The caller should then create a snapshot
+ * Returns true if any transfer is waiting for a snapshot. The caller should then create a snapshot
  * whose index is at least *min_index.
  */
 bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_index *min_index);
 
 /*
- * Call this after a snapshot was created. Each waiting session opens the new snapshot if its index
- * is high enough for that session.
+ * Call this after a snapshot was created. Each waiting transfer opens the new snapshot, unless the
+ * transfer requires a higher index.
  */
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /*
- * Forbids or allows sending snapshots. While it is forbidden, new and waiting sessions are
- * rejected. Sessions that were open fail at their next read, even if sending has been allowed
- * again.
+ * Forbids or allows sending snapshots to followers. While sending is forbidden, new and waiting
+ * transfers are rejected. Forbidding also makes the transfers in progress fail at their next read,
+ * even if sending is allowed again by then.
  */
 void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden);
 
-/* Rejects all waiting sessions. Call it when no snapshot can be created. */
+/*
+ * Rejects all transfers that are waiting for a snapshot. Call this when no snapshot can be created.
+ */
 void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
 
 /*
- * Returns the lowest snapshot index among open sessions, or 0 if there are none. The log should be
- * retained from that index on. A session is ignored once the log after its snapshot exceeds the
- * size limit (see SNAPSHOT_OUTGOING_LOG_FACTOR), so that a stalled or slow follower cannot block
- * log compaction forever.
+ * Returns the lowest index of any snapshot that is being sent, or 0 if none is being sent. The
+ * caller should keep the log entries after that index, because the follower needs them next. A
+ * transfer is ignored once those entries exceed the limit set by SNAPSHOT_OUTGOING_LOG_FACTOR. A
+ * slow follower therefore cannot block log compaction forever.
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
                                           struct log_store *store);
 
 /*
- * The log retained for a session is limited to SNAPSHOT_OUTGOING_LOG_FACTOR times the snapshot size
- * or SNAPSHOT_OUTGOING_LOG_BYTES_MIN, whichever is larger.
+ * Limit on the size of the log entries that are kept for a follower during a snapshot transfer. The
+ * limit is SNAPSHOT_OUTGOING_LOG_FACTOR times the snapshot size, but at least
+ * SNAPSHOT_OUTGOING_LOG_BYTES_MIN.
  */
 #define SNAPSHOT_OUTGOING_LOG_FACTOR    2
 #define SNAPSHOT_OUTGOING_LOG_BYTES_MIN (UINT64_C(64) << 20)

@@ -88,9 +88,9 @@ static void respond(const struct snapshot_requests *requests, const struct snaps
 }
 
 /*
- * Tries to complete a snapshot request. Returns true if the request has ended, whether with success
- * or with an error. Sets *needs_snapshot if the request needs a new snapshot that can be created
- * now.
+ * Tries to complete a snapshot request. Returns true if the request has succeeded or failed, and
+ * false if it is still pending. Sets *needs_snapshot if a new snapshot should be created for the
+ * request now.
  */
 static bool try_complete(const struct snapshot_requests *requests,
                          const struct snapshot_request *req, const struct snapshot_files *files,

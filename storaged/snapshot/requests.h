@@ -56,14 +56,14 @@ void snapshot_requests_init(struct snapshot_requests *requests,
                             const struct snapshot_requests_events *events);
 
 /*
- * Returns true if a request has arrived since the last snapshot_requests_run(), and a snapshot at
- * the given index would satisfy a pending request.
+ * Returns true if both of these hold: a request has arrived since the last snapshot_requests_run(),
+ * and a snapshot at the given index would satisfy some pending request.
  */
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
- * Queues a snapshot request, or fails the request immediately if the queue is full. `applied` is
- * the current applied index. If the request's minimum index is lower, it is raised to `applied`.
+ * Queues a snapshot request, or fails the request immediately if the queue is full. The request's
+ * minimum index is raised to at least `applied`, which is the current applied index.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                            const struct ms_control_take_snapshot *req, raft_index applied);
@@ -79,9 +79,9 @@ bool snapshot_requests_run(struct snapshot_requests *requests, const struct snap
                            struct ms_instant now);
 
 /*
- * Sets the `begun` flag of every request that needs a backup that includes the unapplied log
- * entries. Returns true if there are any such requests. The caller must then start the backup and
- * pass its outcome to snapshot_requests_complete_backup() or snapshot_requests_fail().
+ * Finds the requests for a backup with unapplied log entries, and sets their `begun` flags. Returns
+ * true if there are any such requests. The caller must then start the backup and pass its outcome
+ * to snapshot_requests_complete_backup() or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 
@@ -93,8 +93,8 @@ void snapshot_requests_complete_backup(struct snapshot_requests *requests,
                                        const struct snapshot_outcome *outcome);
 
 /*
- * Fails all requests that a snapshot at index would have satisfied. Call it when creating that
- * snapshot failed.
+ * Fails all requests that a snapshot at the given index would have satisfied. Call this when that
+ * snapshot could not be created.
  */
 void snapshot_requests_fail(struct snapshot_requests *requests, raft_index index,
                             const struct ms_err *err);

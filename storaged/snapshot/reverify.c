@@ -114,7 +114,7 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
         ms_log(MS_LOG_WARN, "cannot start verifying a snapshot", MS_F_U64("index", file->index),
                MS_F_STR("reason", strerror(errno)));
         close_file(reverify);
-        return; /* Verification is attempted again when corruption is next reported. */
+        return; /* Give up for now. The next report of corruption starts another verification. */
     }
     reverify->file = *file;
     work_thread_start(&reverify->thread);

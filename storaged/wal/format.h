@@ -79,10 +79,16 @@ struct wal_segment_checkpoint {
     /* Sequence number of the previous segment, or 0 if there is none. */
     uint64_t previous_sequence;
     uint64_t previous_end; /* Offset after the last batch of the previous segment. */
-    /* Lowest entry index in the previous segment, or 0 if it has no entries. */
+    /*
+     * Lowest log index of any entry in the previous segment, or 0 if that segment has no entries.
+     */
     raft_index previous_lowest;
     uint64_t previous_confs; /* Number of CONF records in the previous segment. */
-    struct log_state state;  /* Log state at the end of the previous segment. */
+    /*
+     * State of the Raft log (index range, hard state and snapshot) at the end of the previous
+     * segment.
+     */
+    struct log_state state;
 };
 #define WAL_CHECKPOINT_BYTES 104u
 
@@ -154,9 +160,9 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
                         uint64_t number);
 
 /*
- * Returns true if the first WAL_BATCH_HEADER_BYTES bytes at `start` are a plausible batch header
- * for this segment. In that case, stores the batch's number and length (header plus payload). The
- * caller must still verify the checksum with wal_batch_valid().
+ * Returns true if the WAL_BATCH_HEADER_BYTES bytes at `start` look like a batch header of this
+ * segment. In that case, stores the batch's number and its length, including the header. The caller
+ * must still verify the checksum with wal_batch_valid().
  */
 bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint64_t *number,
                     size_t *len_bytes);

@@ -79,7 +79,7 @@ int wal_state_apply(struct log_state *state, const struct wal_record *record, st
         state->compacted_term = record->position.term;
         return MS_OK;
     case WAL_RECORD_RESET:
-        /* Index UINT64_MAX is rejected because first_index would overflow. */
+        /* Reject the index UINT64_MAX, because the new first_index (index + 1) would overflow. */
         if (record->position.index < state->snapshot_index ||
             record->position.index == UINT64_MAX) {
             break;
@@ -225,8 +225,9 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * Batches that were dropped from the segment index can be ignored. Each of them was replaced by
-     * a later batch that starts at the same log index or at a lower one.
+     * It is safe that the segment index omits batches whose entries were all overwritten. The batch
+     * that overwrote them comes later and starts at the same or a lower log index, so the minimum
+     * is the same.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

@@ -15,7 +15,7 @@
 #include "storaged/wal/format.h"
 #include "storaged/wal/scan.h"
 
-/* Maximum number of configurations in one batch. */
+/* Maximum number of cluster configuration records in one WAL batch. */
 #define WAL_BATCH_CONFS_MAX 16
 
 /* Location of a batch that contains entries. */
@@ -24,17 +24,17 @@ struct wal_batch_location {
     uint32_t block; /* Offset of the batch in the segment, in blocks. */
 };
 
-/* Location of a batch that contains a configuration. */
+/* Location of a WAL batch that contains a cluster configuration. */
 struct wal_conf_location {
     raft_index index;
     uint32_t block;
 };
 
 /*
- * In-memory index of the batches in one segment. A batch is dropped from the index when later
- * batches replace all its entries, so `locations` is strictly ascending in both `lowest` and
- * `block`. The `lowest` field is a batch's lowest entry index. An entry is in the last batch whose
- * `lowest` does not exceed the entry's index.
+ * In-memory index of the batches in one segment. Each element of `locations` holds a batch's block
+ * number and its lowest log index (`lowest`). To find an entry, take the last batch whose `lowest`
+ * is at most the entry's log index. A batch is dropped from `locations` when later batches
+ * overwrite all its entries, so both `lowest` and `block` are strictly ascending.
  */
 struct wal_index {
     struct wal_batch_location *locations;
@@ -58,8 +58,9 @@ struct wal_summary {
 };
 
 /*
- * Adds `count` entries, starting at index `first`, to the summary. Configurations already in the
- * summary with an index >= first belong to overwritten entries and are removed.
+ * Adds `count` entries, starting at log index `first`, to the summary. These entries overwrite any
+ * earlier entries from `first` onward, so the summary drops its configurations with an index >=
+ * first.
  */
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count);
 

@@ -29,15 +29,20 @@ struct wal_prealloc {
     int event_fd;
 
     /*
-     * The fields from here to `stop` are protected by `lock`. The first ready_count elements of
-     * `ready` have consecutive sequence numbers that end at next_sequence - 1.
+     * `lock` protects the fields from here to `stop`. `ready` lists the ready_count segments that
+     * are prepared but not yet in use. Their sequence numbers are consecutive and end at
+     * next_sequence - 1.
      */
     struct wal_header ready[WAL_PREALLOC_READY_MAX];
     size_t ready_count;
     uint64_t next_sequence;
     uint64_t segment_bytes; /* Size of segments created from now on. */
     uint64_t release_end;   /* Segments below this sequence number are no longer needed. */
-    uint64_t no_reuse_end;  /* Segments below this sequence number must not be recycled. */
+    /*
+     * Segments below this sequence number are deleted instead of recycled, because their files may
+     * contain bad sectors.
+     */
+    uint64_t no_reuse_end;
     uint64_t reserve_bytes; /* Free disk space to leave for other files. */
     /* Result of the preallocation thread's last loop iteration. The status is MS_OK on success. */
     struct ms_err failure;
@@ -73,9 +78,9 @@ static bool prealloc_may_reuse(struct wal_prealloc *prealloc, uint64_t sequence)
 }
 
 /*
- * Retires the segments with sequence numbers in [oldest, end), by either renaming them for
- * recycling or deleting them. The segments are retired in ascending order, so that the remaining
- * segments never have a gap.
+ * Retires the segments with sequence numbers in [oldest, end): each file is either renamed for
+ * later reuse or deleted. The oldest segment is retired first, so that the remaining sequence
+ * numbers never have a gap.
  */
 static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 {
@@ -84,8 +89,7 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 
         if (wal_segment_retire(&prealloc->disk, prealloc->oldest, name, NULL) != MS_OK) {
             /*
-             * The rename failed. Either the segment no longer exists, or the next startup will
-             * retire the segment.
+             * Ignore the failed rename. If the segment still exists, the next startup retires it.
              */
             continue;
         }
@@ -129,10 +133,10 @@ struct prealloc_task {
 };
 
 /*
- * Checks that the disk space reserved for other files is free. If the task needs a new segment,
- * that space must still be free after the segment is created. To free space, this function deletes
- * the files that were kept for recycling. It keeps one of them if a segment is needed. Returns
- * MS_ENOSPC if free space is insufficient.
+ * Checks that enough disk space is free for other files, such as snapshots. If the task needs a new
+ * segment, the space for that segment is required in addition. When space is short, deletes the
+ * files that were kept for recycling, except for one file if a segment is needed. Returns MS_ENOSPC
+ * if free space is still insufficient.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)
@@ -152,8 +156,8 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     }
     if (task->was_low) {
         /*
-         * Hysteresis: require one extra segment of free space, so that the low-space condition does
-         * not return immediately.
+         * After a period of low disk space, require one extra segment of free space. Otherwise the
+         * WAL could report low space again immediately.
          */
         min_free += prealloc->disk.segment_bytes;
     }
@@ -266,7 +270,10 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
         (void)prealloc_create_segment(prealloc, task->sequence, NULL);
     }
     if (rc == MS_OK) {
-        /* The iteration succeeded, so clear any error left by a file that could not be recycled. */
+        /*
+         * The iteration succeeded. Clear `err`, which may still describe a failed attempt to
+         * recycle a file.
+         */
         err.status = MS_OK;
     }
     prealloc_publish_status(prealloc, &err);

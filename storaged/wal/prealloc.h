@@ -18,11 +18,11 @@
 struct wal_prealloc;
 
 /*
- * Number of preallocated segments to keep ready. These segments hold the writes that are in flight
- * when the disk fills up.
+ * Number of preallocated segments to keep ready. When the disk fills up, these segments provide
+ * space for the writes that were already accepted.
  */
 #define WAL_PREALLOC_READY 2
-/* Maximum number of unused segments from a previous run that are kept at startup. */
+/* At startup, at most this many unused segments from the previous run are kept. */
 #define WAL_PREALLOC_READY_MAX 8
 /*
  * Maximum number of obsolete segment files that are kept for recycling. Additional files are
@@ -72,9 +72,9 @@ int wal_prealloc_take(struct wal_prealloc *prealloc, struct wal_header *out);
 void wal_prealloc_resize(struct wal_prealloc *prealloc, uint64_t segment_bytes);
 
 /*
- * Sets the amount of free disk space to leave for other files. WAL_PREALLOC_RESERVE_ALL means that
- * the amount is not yet known. While that value is set, only the very first segment of a log is
- * created.
+ * Sets the amount of free disk space to leave for other files. Pass WAL_PREALLOC_RESERVE_ALL if the
+ * amount is not yet known. The thread then creates no segments, except for the first segment of a
+ * new log.
  */
 void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes);
 #define WAL_PREALLOC_RESERVE_ALL UINT64_MAX

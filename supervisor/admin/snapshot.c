@@ -53,7 +53,8 @@ static void take_snapshot(struct client *client, raft_index min_index)
     client->snapshot.stage = SNAPSHOT_TAKE;
     client->snapshot.request = message.request;
     /*
-     * Taking a snapshot has no time limit. The supervisor's liveness check detects a hung storaged.
+     * Clear the deadline, because taking a snapshot has no time limit. If storaged hangs, the
+     * supervisor's liveness check detects that.
      */
     admin_set_deadline(client, 0);
 }
@@ -78,8 +79,8 @@ void admin_snapshot_begin(struct client *client)
     struct ms_err err = {0};
 
     /*
-     * Fail early if the backup file already exists. A file that appears later is not overwritten
-     * either, because giving the finished backup its final name then fails.
+     * Fail early if the backup file already exists. If such a file appears later, the backup fails
+     * in its last step instead of overwriting the file.
      */
     if (client->request.backup_file[0] != '\0' &&
         backup_file_check_absent(client->request.backup_file, &err) != MS_OK) {
@@ -202,7 +203,7 @@ static void send_descriptor(struct client *client, const struct ms_control_snaps
     if (response != NULL) {
         if (send_first_byte(client, response, fd)) {
             memmove(response, response + 1, strlen(response));
-        } else { /* The client is not reading or has disconnected. */
+        } else { /* The send failed, because the client is not reading or has disconnected. */
             free(response);
             response = NULL;
         }

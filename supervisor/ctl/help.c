@@ -47,7 +47,7 @@ const struct option_row *ctl_manual_option(uint64_t options, enum option_id id)
                                                                             : NULL;
 }
 
-/* The state of a description that is being wrapped at LINE_WIDTH. */
+/* Output state for wrapping a help description at LINE_WIDTH columns. */
 struct paragraph {
     int indent; /* left margin in columns; each word is also preceded by one space */
     int column; /* columns already printed on the current line */

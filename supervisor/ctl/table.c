@@ -11,9 +11,7 @@
 #define READ_OPTIONS (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
 #define LOCK_OPTIONS (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 
-/*
- * The node validates the arguments of admin commands, so any number of arguments is accepted here.
- */
+/* Accept any number of arguments for an admin command, because the node validates the arguments. */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                         \

@@ -31,8 +31,8 @@
 #define FILE_MODE          0600
 
 /*
- * Time to wait for the process that holds the data directory lock to exit. A supervisor that was
- * just killed may briefly still appear to be running.
+ * Time to wait for the process that holds the data directory lock to exit. The wait is needed
+ * because a supervisor that was just killed can take a moment to disappear.
  */
 #define HOLDER_EXIT_MS 300
 
@@ -52,8 +52,9 @@ struct identity {
 };
 
 /*
- * Syncs a directory. Skips the directory if opening it fails with EACCES. This program did not
- * create such an unreadable directory, so the directory needs no sync.
+ * Syncs a directory. If opening the directory fails with EACCES, the sync is skipped. This program
+ * cannot have created a directory that it cannot read, and only newly created directories need the
+ * sync.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {
@@ -339,7 +340,10 @@ static int parse_identity(char *text, const char *node_dir, struct identity *out
             return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s line %u is invalid", node_dir,
                               IDENTITY_NAME, number);
         }
-        /* A later version may have added lines that this build cannot parse. */
+        /*
+         * Check the format number before reporting invalid lines. A newer release may have added
+         * lines that this build cannot parse.
+         */
         if (out->format > ms_version_cluster_max()) {
             return ms_version_check_cluster(out->format, node_dir, err);
         }
@@ -379,9 +383,9 @@ static int compare_identity(const struct identity *found, const struct ms_config
 }
 
 /*
- * Creates the identity file of a new data directory. First syncs all ancestor directories,
- * including existing ones, because a durable log is useless if its directory can disappear in a
- * power failure.
+ * Creates the identity file of a new data directory. First syncs all ancestor directories, even
+ * those that already existed. Otherwise a power failure could lose the whole data directory,
+ * including the Raft log.
  */
 static int make_identity(struct datadir *datadir, const struct ms_config *config,
                          struct ms_err *err)
@@ -438,7 +442,11 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
         rc = ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", config->node_dir);
         goto out;
     }
-    /* Taking the lock writes a file. check_identity() reports all other errors under the lock. */
+    /*
+     * Reject a directory that requires a newer release before taking the lock, because taking the
+     * lock writes to the directory. check_identity() reports all other problems with the identity
+     * file once the lock is held.
+     */
     if (load_identity(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
         rc = MS_EVERSION;
         goto out;
@@ -536,7 +544,10 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     struct identity found;
     int rc;
 
-    /* storaged may raise the format at any time. */
+    /*
+     * Lock the identity file for this update, because storaged can raise the file's format number
+     * at any time.
+     */
     if (!ms_identity_file_lock(datadir->dir_fd)) {
         return ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", config->node_dir);
     }

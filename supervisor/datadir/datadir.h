@@ -15,10 +15,10 @@
  *     raft-log = wal
  *     used = yes
  *
- * format is the cluster version that the directory requires (common/identity_file.h).
- * data-id is a random number generated when the directory is created. Other members use it to
- * detect that a node has lost the data it voted with. The "used" line is added later, once the node
- * has applied entries.
+ * format is the cluster version that the directory requires (common/identity_file.h). data-id is a
+ * random number generated when the directory is created. If a node's data-id changes, the other
+ * members know that the node has lost its log and its votes. The "used" line is added later, once
+ * the node has applied entries.
  *
  * Everything else in the directory belongs to storaged. This module never deletes files.
  */

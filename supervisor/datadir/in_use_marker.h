@@ -1,9 +1,10 @@
 /*
- * In-use marker: records in the identity file that the data directory holds applied entries.
+ * In-use marker: the line "used = yes" in the identity file, which records that this node has
+ * applied log entries.
  *
- * Once the marker is set, an empty log means that data was lost. Before the marker is set, the log
- * may legitimately stay empty for a long time, because a joining node gets its first entry from the
- * leader.
+ * Once the marker is set, an empty Raft log means that data was lost. Before that, an empty log is
+ * normal and can last a long time, because a joining node must wait for the leader to send its
+ * first entry.
  *
  * The fsync can be slow, so the marker is written in libuv's thread pool. The event loop meanwhile
  * keeps reaping workers and serving admin commands.
@@ -59,9 +60,9 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Waits for any background write of the in-use marker to finish. Call this function at shutdown,
- * after the event loop has stopped. `due` is true if the node has applied entries. If `due` is true
- * and the marker has not been written yet, writes the marker synchronously and logs any failure.
+ * Completes the in-use marker at shutdown. Call this after the event loop has stopped. First waits
+ * for any background write of the marker. `due` is true if the node has applied entries. In that
+ * case, a missing marker is written synchronously, and any failure is logged.
  */
 void in_use_marker_finish(struct in_use_marker *marker, bool due);
 

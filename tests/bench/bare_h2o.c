@@ -90,7 +90,10 @@ int main(int argc, char *argv[])
         return 2;
     }
     h2o_config_init(&bare.config);
-    /* Use an empty server name, as apid does, to avoid a printf per response. */
+    /*
+     * Use an empty server name, as apid does, so that libh2o does not format a Server header for
+     * each response.
+     */
     bare.config.server_name = h2o_iovec_init(H2O_STRLIT(""));
     host = h2o_config_register_host(&bare.config, h2o_iovec_init(H2O_STRLIT("default")), 65535);
     h2o_create_handler(&host->fallback_path, sizeof(h2o_handler_t))->on_req = on_request;

@@ -123,8 +123,8 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
 }
 
 /*
- * nghttp2 callback that frees a finished call. Only a unary call may finish, and only after its
- * response has arrived.
+ * nghttp2 callback that frees a finished call. The benchmark fails if a streaming call ends, or if
+ * a unary call ends without a response.
  */
 static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {

@@ -3,9 +3,9 @@
  *
  *   paced PORT KEYS RATE SECONDS CONNECTIONS
  *
- * Latency is measured from each request's scheduled time, even if earlier requests delayed it. This
- * avoids coordinated omission when the node stalls. Prints one line of JSON. Exits with status 1 if
- * any response has a status other than 200.
+ * Latency is measured from the time at which each request was scheduled, not from the time at which
+ * it was sent. A stall of the node therefore counts against all requests that it delays. Prints one
+ * line of JSON. Exits with status 1 if any response has a status other than 200.
  */
 #include <errno.h>
 #include <inttypes.h>

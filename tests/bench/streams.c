@@ -19,12 +19,19 @@ enum {
     WATCHES_PER_STREAM = 10, /* Number of watches on each gRPC stream in fanout mode. */
     RENEWAL_STREAMS = 8,
     IN_FLIGHT_MAX = 1024,
-    WRITES_AHEAD = 16, /* Maximum number of writes whose events have not yet reached all watches. */
+    /*
+     * Maximum number of writes in flight. A write is in flight until its event has reached all
+     * watches.
+     */
+    WRITES_AHEAD = 16,
     WRITES_MAX = 1 << 20,
     VALUE_BYTES = 128
 };
 
-/* Timing of each write in fanout mode. The written value contains the index into this array. */
+/*
+ * Timing of each write in the `fanout` benchmark. Each written value contains that write's index in
+ * this array.
+ */
 static struct {
     struct ms_instant acknowledged;
     struct ms_instant delivered;

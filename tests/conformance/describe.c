@@ -209,7 +209,10 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
     if (message->reject) {
         buffer_add(out, " Rejected (Hint: %" PRIu64 ")", message->reject_hint);
     }
-    /* Omit the commit index of vote messages, because etcd-io/raft does not send it. */
+    /*
+     * Do not print the commit index of a vote message. This Raft core sends that field, but
+     * etcd-io/raft does not, so the scripts do not expect it.
+     */
     if (message->commit != 0 && message->commit_term == 0) {
         buffer_add(out, " Commit:%" PRIu64, message->commit);
     }

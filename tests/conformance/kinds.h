@@ -18,8 +18,8 @@ struct kind {
      */
     const char *name;
     /*
-     * NULL-terminated list of the commands that identify a script as being of this kind. The list
-     * is empty for the default kind.
+     * A script that starts with one of these commands is of this kind. The list is NULL-terminated,
+     * and is empty for the default kind.
      */
     const char *const *commands;
     void *(*create)(uint64_t seed);

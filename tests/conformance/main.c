@@ -3,7 +3,7 @@
  *
  * Each path is a script or a directory of scripts. The exit status is 0 if all scripts pass, 1 if
  * any fails, and 2 for a usage error. The environment variable MS_SEED seeds the election timeouts.
- * No script may depend on the seed.
+ * A script's output must not depend on the seed.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -143,8 +143,8 @@ static enum quorum_vote voted(const void *ctx, node_id id)
 }
 
 /*
- * Returns the number of voters whose index is lower than the index of voter `id`. This number is
- * the length of the voter's bar in the printed table.
+ * Returns the length of voter `id`'s bar in the printed chart. That length is the number of voters
+ * that have acknowledged a lower log index.
  */
 static size_t bar_of(const struct query *query, node_id id)
 {
@@ -162,8 +162,8 @@ static void print_table(const struct query *query, struct buffer *out)
     int n;
 
     /*
-     * The union of the incoming and outgoing voters always fits, because query->order already holds
-     * the same ids in a set of the same capacity.
+     * This call cannot overflow the set `all`, because query->order has the same capacity and
+     * already holds the same ids.
      */
     (void)core_ids_union(&query->incoming, &query->outgoing, &all);
     n = (int)all.count;

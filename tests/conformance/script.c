@@ -263,8 +263,8 @@ static int read_input(struct parser *parser, struct script_step *step)
 }
 
 /*
- * Reads a step's expected output in the form that ends with two "----" lines. Output in this form
- * can contain blank lines.
+ * Reads a step's expected output when that output is enclosed between two pairs of "----" lines.
+ * Such output can contain blank lines.
  */
 static int read_framed(struct parser *parser, struct buffer *expected, size_t start)
 {

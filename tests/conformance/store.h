@@ -11,8 +11,8 @@
 extern const struct raft_alloc store_alloc;
 
 /*
- * entries[i] has index dummy_index + 1 + i. dummy_index is the last index that was compacted or
- * restored from a snapshot.
+ * The storage of one node. entries[i] has the log index dummy_index + 1 + i. dummy_index is the
+ * last log index that was compacted or restored from a snapshot.
  */
 struct store {
     raft_index dummy_index;

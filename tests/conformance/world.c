@@ -9,8 +9,8 @@
 #include "tests/conformance/describe.h"
 
 /*
- * A cluster that is still busy after this many rounds of world_stabilize() is assumed to be
- * livelocked.
+ * world_stabilize() runs the nodes in rounds until they are idle. If they are still busy after this
+ * many rounds, they are assumed to be in a livelock.
  */
 #define STABILIZE_ROUNDS_MAX 10000
 
@@ -300,8 +300,8 @@ static void apply_entries(struct world_node *node, const struct raft_slice *entr
 }
 
 /*
- * Runs the function `work` on the oldest message of a queue, and then sends the responses attached
- * to that message.
+ * Removes the oldest message from a node's storage work queue and passes it to the function `work`.
+ * Then sends the responses that are attached to that message.
  */
 static void process_work(struct world_node *node, struct world_queue *queue, const char *none,
                          void (*work)(struct world_node *, const struct raft_message *))

@@ -11,7 +11,10 @@
 
 #define WORLD_ERROR_BYTES 256
 
-/* Additional log levels above RAFT_LOG_ERROR. */
+/*
+ * Log levels of the test driver that are higher than RAFT_LOG_ERROR, the highest level of the Raft
+ * core.
+ */
 enum world_level {
     WORLD_LEVEL_FATAL = RAFT_LOG_ERROR + 1,
     WORLD_LEVEL_NONE, /* Only command errors are printed. */

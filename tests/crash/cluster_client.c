@@ -15,8 +15,8 @@ enum {
     RETRY_PAUSE_NS = 5 * 1000 * 1000, /* Pause after a request that could not be sent. */
     SWITCH_NODE_PERCENT = 1,
     /*
-     * A written value has the client's number in the bits from VALUE_SHIFT up and a counter in the
-     * lower bits, so every value is unique.
+     * The bits of a written value from VALUE_SHIFT upward hold the client's number, and the lower
+     * bits hold a counter. Every written value is therefore unique.
      */
     VALUE_SHIFT = 40
 };

@@ -27,7 +27,10 @@ enum {
 struct cluster_clients {
     const struct cluster *cluster;
     _Atomic bool stopping;
-    /* Generation number, which selects the set of keys that the clients currently use. */
+    /*
+     * Number of the set of keys that the clients currently use. The test increments it to switch to
+     * new keys.
+     */
     _Atomic uint64_t generation;
     /* True for each node that clients are allowed to send requests to. */
     _Atomic bool is_serving[CLUSTER_NODES_MAX];

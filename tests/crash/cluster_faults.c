@@ -20,14 +20,17 @@
 enum {
     INJECT_MIN_MS = 100,
     INJECT_MAX_MS = 900,
-    /* Range of durations for a fault that stays in effect until the test heals it. */
+    /*
+     * Minimum and maximum duration of a fault that lasts until the test ends it, such as a network
+     * partition.
+     */
     DURATION_MIN_MS = 200,
     DURATION_MAX_MS = 3000,
     MEMBERS_MIN_MS = 2500, /* Interval between membership changes. */
     MEMBERS_MAX_MS = 5000,
     TRANSFER_MIN_MS = 1000, /* Interval between leadership transfers. */
     TRANSFER_MAX_MS = 4000,
-    GENERATION_MS = 1000, /* Lifetime of one set of client keys. */
+    GENERATION_MS = 1000, /* The clients switch to a new set of keys at this interval. */
     LEAVE_DEADLINE_MS = 20000
 };
 
@@ -273,7 +276,9 @@ static void inject_fault(struct faults *faults)
         return;
     }
     if (kind == FAULT_PARTITION_PAIR) {
-        /* The two nodes cannot reach each other, but both can reach all other nodes. */
+        /*
+         * This fault cuts the connection between two nodes. Both can still reach all other nodes.
+         */
         if (count_tolerable(faults) == 0 || count_faulty(faults) > 0) {
             return;
         }
@@ -333,8 +338,8 @@ static void add_member(struct faults *faults, size_t position, bool done)
 }
 
 /*
- * Removes a member from the cluster and waits for its node to exit. All faults are healed first, so
- * that the member learns of its removal.
+ * Removes a member from the cluster and waits for its node to exit. All active faults are ended
+ * first, so that the member can learn of its removal.
  */
 static void remove_member(struct faults *faults, size_t position, bool done)
 {
@@ -365,9 +370,9 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * With a probability of about one half, sends the membership change once to a healthy member while
- * faults are still active. Returns true if the change succeeded. The change may be rejected to
- * protect the quorum, or its outcome may be unknown.
+ * In about half of the calls, makes one attempt at the membership change while faults are still
+ * active. The request goes to a healthy member. Returns true if the change succeeded. Returns false
+ * if the change was not attempted, was rejected to protect the quorum, or has an unknown outcome.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {
@@ -383,7 +388,10 @@ static bool try_change_during_faults(struct faults *faults, size_t position, boo
     return done;
 }
 
-/* Adds or removes a member. If the first attempt fails, all faults are healed before the retry. */
+/*
+ * Adds or removes a member. If the first attempt fails, all active faults are ended before the
+ * retry.
+ */
 static void change_members(struct faults *faults)
 {
     size_t spare = pick_spare(faults);
@@ -425,7 +433,11 @@ static void transfer_leadership(struct faults *faults)
     if (connect(faults->transfer_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
         send(faults->transfer_fd, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line)) {
         faults->transfers++;
-    } /* A failure to connect means that the node has just started and is not listening yet. */
+        /*
+         * Ignore a failure to connect, which means that the node has just started and is not
+         * listening yet.
+         */
+    }
 }
 
 void faults_fini(struct faults *faults)

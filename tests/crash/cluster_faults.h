@@ -19,13 +19,13 @@
 enum fault_kind {
     FAULT_NONE,
     /*
-     * The supervisor recovers from the three faults that kill a single worker. The test does not
-     * need to heal them.
+     * The first three faults each kill a single worker. The supervisor restarts that worker, so the
+     * test does not need to undo these faults.
      */
     FAULT_KILL_RAFTD,
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
-    /* This fault and each of the following faults last until the test heals them. */
+    /* This fault and all following faults last until the test undoes them. */
     FAULT_KILL_NODE,
     FAULT_CUT_POWER,
     FAULT_STOP_NODE,

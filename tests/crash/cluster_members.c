@@ -14,7 +14,10 @@
 
 enum {
     TIMEOUT_MS = 30000,
-    /* Pause between retries, because only one membership change can be in progress. */
+    /*
+     * Pause between retries. A request can be rejected while another membership change is still in
+     * progress.
+     */
     PAUSE_NS = 100 * 1000 * 1000
 };
 
@@ -33,9 +36,9 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
 }
 
 /*
- * Tries each serving node in turn until the membership change is made. A rejection with the status
- * rejection_status and the text rejection_text also counts as success. Such a rejection can mean
- * that an earlier attempt made the change but got no response.
+ * Sends the membership change to each serving node in turn until the change is made. An earlier
+ * attempt may have made the change even though its response was lost. A retry is then rejected with
+ * rejection_status and rejection_text, so that rejection counts as success.
  */
 static void change(const struct cluster_clients *clients, size_t position, const char *method,
                    const char *body, int rejection_status, const char *rejection_text)

@@ -11,13 +11,13 @@
 #include "tests/support/cluster.h"
 
 /*
- * Adds the node at the given position as a member. Tries each serving node in turn until a node
- * reports that the member was added or already exists. Fails the test on timeout.
+ * Adds the node with array index `position` as a member. Tries each serving node in turn until a
+ * node reports that the member was added or already exists. Fails the test on timeout.
  */
 void cluster_members_add(const struct cluster_clients *clients, size_t position);
 
 /*
- * Removes the node at the given position from the cluster, retrying in the same way as
+ * Removes the node with array index `position` from the cluster. Retries in the same way as
  * cluster_members_add().
  */
 void cluster_members_remove(const struct cluster_clients *clients, size_t position);

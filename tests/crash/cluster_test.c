@@ -42,7 +42,10 @@ enum {
     FINAL_READER_CLIENT = 1000
 };
 
-/* Index of the read mode in arguments[]. The mode comes from --read-mode or from the seed. */
+/*
+ * Index of the read mode in arguments[]. The mode is given by --read-mode or chosen at random from
+ * the test's seed.
+ */
 enum {
     READ_MODE_AT = 1
 };

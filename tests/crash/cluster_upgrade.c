@@ -9,7 +9,7 @@
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 
-/* Number of writes that must complete in each combination of versions. */
+/* Number of client writes that must complete at each step of the upgrade or rollback. */
 enum {
     WRITES_PER_STEP = 20
 };
@@ -23,7 +23,10 @@ static void poll_until(const struct cluster *cluster, struct ms_instant end, con
     (void)nanosleep(&pause, NULL);
 }
 
-/* Waits for more writes, and then until every member has exactly this cluster version. */
+/*
+ * Waits until the clients have completed WRITES_PER_STEP more writes. Then waits until every member
+ * reports the given cluster version. Fails the test if a member reports a higher version.
+ */
 static void expect_version(const struct cluster *cluster, struct cluster_clients *clients,
                            uint64_t version)
 {
@@ -53,7 +56,10 @@ static void replace(struct cluster *cluster, size_t position, const char *binary
     cluster_wait_ready(cluster, position);
 }
 
-/* Like replace() with the current build, but with --max-cluster-version 1. */
+/*
+ * Restarts a member with the current build and --max-cluster-version 1, which keeps a rollback to
+ * the old build possible.
+ */
 static void upgrade_held_back(struct cluster *cluster, size_t position)
 {
     const char *const *original = cluster->node_arguments[position];

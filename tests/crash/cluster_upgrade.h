@@ -8,9 +8,12 @@
 #include "tests/support/cluster.h"
 
 /*
- * Upgrades the members one at a time with the cluster version held back, rolls them back, and
- * upgrades them for good. Checks the cluster version after each step. All initial members must be
- * running old_binary, which supports only cluster version 1, and the clients must be running.
+ * Runs three rolling restarts. The first upgrades the members to the current build with
+ * --max-cluster-version 1. The second rolls them back to old_binary. The third upgrades them
+ * without the version limit. The cluster version is checked after each step.
+ *
+ * The clients must be running. All initial members must be running old_binary, which supports only
+ * cluster version 1.
  */
 void cluster_upgrade_run(struct cluster *cluster, struct cluster_clients *clients,
                          const char *old_binary);

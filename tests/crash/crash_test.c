@@ -6,8 +6,8 @@
  * raftd and storaged are killed, and no request may fail. In the second half, apid is killed too,
  * and only its open connections may break.
  *
- * Occasionally a worker is stopped instead, until the supervisor replaces it. With the memory
- * engine, reads must continue while storaged is stopped.
+ * Occasionally a worker is suspended with SIGSTOP instead, until the supervisor replaces it. With
+ * the memory engine, reads must continue while storaged is suspended.
  *
  * Then each worker is killed several times on its own, to measure how long writes are unavailable.
  *
@@ -40,7 +40,8 @@ enum {
     KILL_MIN_MS = 100,
     KILL_MAX_MS = 400,
     /*
-     * Factor by which intervals and limits are multiplied for RocksDB, which takes a while to open.
+     * With RocksDB, the test's intervals and time limits are multiplied by this factor, because
+     * RocksDB is slow to open.
      */
     ROCKSDB_SLOWDOWN = 3,
     STOP_PERCENT = 4, /* Percentage of faults that use SIGSTOP instead of SIGKILL. */
@@ -66,8 +67,8 @@ static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "api
 #define LIVENESS_DEADLINE_MS "600"
 
 /*
- * Number of responses to wait for before suspending a worker with SIGSTOP. The first few responses
- * may belong to requests sent before the wait began.
+ * Number of responses to wait for before suspending a worker with SIGSTOP. One response would not
+ * show that the node is serving, because the first few responses can belong to earlier requests.
  */
 #define RESPONSES_BEFORE_STOP 8
 
@@ -120,7 +121,10 @@ static void count_failure(const char *what, const char *path, const struct reply
     }
 }
 
-/* Returns true if the failure is a broken connection during the phase in which apid is killed. */
+/*
+ * Returns true if the request's failure is acceptable: its connection broke during the test phase
+ * in which apid is killed.
+ */
 static bool may_break(const struct reply *reply)
 {
     return reply->status == 0 && atomic_load(&phase) == PHASE_ALL && reply->error != EAGAIN;
@@ -144,7 +148,7 @@ static void write_once(struct writer *writer, struct connection *connection)
         position = (size_t)check_random_between(&writer->random, 0, ledger->count - 1);
         key = &ledger->keys[position];
         if (key->unknown != 0) {
-            key = NULL; /* After a write with an unknown outcome, the key is never written again. */
+            key = NULL; /* The outcome of this write is unknown, so never write this key again. */
         }
     }
     if (key == NULL) {
@@ -179,7 +183,10 @@ static void write_once(struct writer *writer, struct connection *connection)
     }
 }
 
-/* Checks that a random key has its last acknowledged value, whichever workers have died since. */
+/*
+ * Checks that a random key still has its last acknowledged value, even if workers have died since
+ * that write.
+ */
 static void read_back(struct writer *writer, struct connection *connection)
 {
     struct ledger *ledger = &writer->ledger;
@@ -292,9 +299,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed, which shows that the node has fully started. Before
- * that point, reads depend on storaged: a new apid needs storaged to locate the data, and a new
- * raftd needs storaged to become the leader.
+ * Waits until both writes and reads succeed, which shows that the node has fully started. Until
+ * then, suspending storaged would block reads. A new apid needs storaged to locate the data, and a
+ * new raftd needs storaged in order to become the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -382,8 +389,8 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 /* ---- test driver ---- */
 
 /*
- * Performs one more write, which is applied after all pending writes and so acts as a barrier.
- * Pending writes can exist even though no client is waiting, because proposals left in a dead
+ * Performs one more write and waits for it, which ensures that all earlier writes have been
+ * applied. Writes can be pending even though no client is waiting, because proposals left in a dead
  * apid's IPC ring can still be applied.
  */
 static void write_barrier(void)
@@ -459,9 +466,10 @@ static int compare_samples(const void *left, const void *right)
 
 /*
  * Measures and prints each worker's recovery time while the writers run. Returns false if
- * `enforced` is true and a worker's median recovery time exceeds the limit. This function makes its
- * own kills. The test's random kills overlap, so a time measured for one of them would include the
- * restarts of other workers.
+ * `enforced` is true and a worker's median recovery time exceeds the limit.
+ *
+ * This function kills the workers itself, one at a time. The test's random kills are unsuitable for
+ * the measurement, because their restarts overlap.
  */
 static bool check_recovery_times(bool enforced)
 {

@@ -1,6 +1,6 @@
 /*
- * Builds a reference history of events from the watches that cover all keys, and compares every
- * watch with that history.
+ * Checks the events that watches received. The watches that cover all keys provide the reference
+ * history, and every watch is compared with that history.
  */
 #include "tests/crash/event_history.h"
 
@@ -18,7 +18,8 @@
 
 struct event_history_revision {
     /*
-     * The events at this revision, or NULL if no watch that covers all keys has seen this revision.
+     * The events at this revision, as seen by a watch that covers all keys. NULL if no such watch
+     * has seen this revision.
      */
     struct watcher_event *events;
     size_t count;
@@ -117,8 +118,8 @@ void event_history_add(struct event_history *event_history, const struct watcher
 }
 
 /*
- * Prints a message saying that the watch's event at `position` should have been a change to `key`
- * at `revision`. Returns MISMATCH.
+ * Prints a message that event number `position` of the watch should have been a change to `key` at
+ * `revision`. Returns MISMATCH.
  */
 static enum result report_mismatch(const struct event_history_watch *watch, size_t position,
                                    const char *key, uint64_t revision)

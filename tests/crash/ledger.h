@@ -3,8 +3,9 @@
  * compared with the store.
  *
  * Each key has one writer, which sends one request at a time. A write without a response leaves the
- * key in one of two possible states, and the writer never uses that key again. At the end, the
- * value shows which state applies, and the version shows whether any write was applied twice.
+ * key in one of two possible states, and the writer never uses that key again. At the end of the
+ * test, the key's value shows whether that write was applied. The key's version shows whether any
+ * write was applied twice.
  */
 #ifndef METASTORE_TESTS_CRASH_LEDGER_H
 #define METASTORE_TESTS_CRASH_LEDGER_H
@@ -51,7 +52,7 @@ void ledger_fini(struct ledger *ledger);
  */
 struct ledger_key *ledger_add(struct ledger *ledger);
 
-/* Formats the path of the key at the given position in the ledger. */
+/* Formats the URL path of the ledger's key with array index `position`. */
 void ledger_path(const struct ledger *ledger, size_t position, char *dst, size_t dst_bytes);
 
 /*

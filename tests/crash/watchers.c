@@ -52,8 +52,8 @@ static void append_event(struct watcher *watcher, const struct watcher_event *ev
 }
 
 /*
- * Records one change that a watcher has received. `key` is plain text. `value` is base64, or NULL
- * for a delete.
+ * Records one change that a watcher has received. `key` is plain text. `value` is base64-encoded,
+ * or NULL for a delete.
  */
 static void record_change(struct watcher *watcher, const char *key, const char *value,
                           uint64_t revision, uint64_t version)
@@ -104,8 +104,8 @@ static uint64_t number_after(const char *text, const char *name)
 }
 
 /*
- * Restarts a watch at the compact revision. Called when the next revision that the watch needs has
- * been compacted.
+ * Restarts a watch at the store's compact revision. Called when the watch cannot continue because
+ * its next revision has been compacted.
  */
 static void begin_at_oldest(struct watchers *watchers, struct watcher *watcher, const char *text)
 {
@@ -188,8 +188,8 @@ static void parse_v3_message(struct watcher *watcher, const char *line)
 }
 
 /*
- * Consumes the HTTP header and returns true if the watch is established. A 410 response carries the
- * compact revision to restart from.
+ * Consumes the HTTP response header, and returns true if the watch is established. On status 410,
+ * restarts the watch at the compact revision that the response reports.
  */
 static bool parse_http_header(struct watchers *watchers, struct watcher *watcher)
 {
@@ -229,7 +229,11 @@ static void parse_received(struct watchers *watchers, struct watcher *watcher)
             return;
         }
         if (strncmp(at, "event: error", strlen("event: error")) == 0) {
-            disconnect(watcher); /* The member has an outage, so resume on another member. */
+            /*
+             * The member reports that it cannot serve the watch, so resume the watch on another
+             * member.
+             */
+            disconnect(watcher);
             return;
         }
         if (watcher->is_v3) {
@@ -489,15 +493,18 @@ bool watcher_matches(const struct watcher *watcher, const struct watcher_event *
 }
 
 /*
- * Compares `watcher` with the reference watcher `all`. Returns the first event of `all` that
- * `watcher` should have seen but missed, or NULL if there is none. Sets *seen to the corresponding
- * index in watcher->events.
+ * Compares the events of `watcher` with those of the reference watcher `all`. Returns the first
+ * event that `watcher` should have received but did not, or NULL if there is none. Sets *seen to
+ * the index in watcher->events at which the comparison stopped.
  */
 static const struct watcher_event *first_difference(const struct watcher *watcher,
                                                     const struct watcher *all, size_t *seen)
 {
     *seen = 0;
-    /* Skip events that have since been compacted and cannot be compared. */
+    /*
+     * Skip the events from before the start of the reference watcher. Their revisions have been
+     * compacted, so they cannot be compared.
+     */
     while (*seen < watcher->count && watcher->events[*seen].revision < all->from) {
         ++*seen;
     }

@@ -76,10 +76,10 @@ bool watcher_matches(const struct watcher *watcher, const struct watcher_event *
 void watchers_start(struct watchers *watchers, struct cluster_clients *clients, uint64_t seed);
 
 /*
- * Stops the watchers and compares their events with the store's history. A final marker key is
- * written through the member at the given position. Call this function after all faults are healed
- * and all other writers have stopped. Prints mismatches to standard output, and returns true if
- * there are no mismatches.
+ * Stops the watchers and compares their events with the store's history. Returns true if they
+ * match, and prints any mismatches to standard output. `position` is the array index of the member
+ * that is used to write a final marker key. Call this function after all faults are healed and all
+ * other writers have stopped.
  */
 bool watchers_verify(struct watchers *watchers, size_t position);
 

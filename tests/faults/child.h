@@ -19,17 +19,16 @@ enum child_exit {
 
 /*
  * Runs the workload in a child process that records its file operations in `journal`. The journal's
- * root must be place->data. `image` is the disk model (see image.h). It must represent the disk as
- * of the start of the journal, because the child uses the image to reread files after a failed
- * fsync.
+ * root must be place->data. `image` must model the disk as it was when the journal began (see
+ * image.h). After a failed fsync, the child takes a file's real content from that model.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
                           struct journal *journal, struct image *image);
 
 /*
- * Runs the workload's check in a child process. The check recovers the workload's files and
- * determines which step of the workload they reflect. That step must be between the last
- * acknowledged step (`acked`) and the last started step (`tried`). Returns false on failure, with
+ * Runs the workload's check function in a child process. That function recovers the workload's
+ * files and determines which workload step they correspond to. That step must be between `acked`,
+ * the last acknowledged step, and `tried`, the last started step. Returns false on failure, with
  * the reason in journal->result.text.
  */
 bool child_check(const struct workload *workload, const struct place *place,

@@ -55,7 +55,7 @@ int fake_raftd_send_snapshot(struct fake_raftd *raftd, const struct store_transf
                              struct ms_err *err);
 
 /*
- * Resets the log so that it starts after a received snapshot, and waits until that change is
+ * Resets the Raft log so that it starts after a received snapshot, and waits until that change is
  * durable.
  */
 int fake_raftd_record_snapshot(struct fake_raftd *raftd, const struct store_transfer *transfer,

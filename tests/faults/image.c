@@ -18,8 +18,9 @@
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
- * In a simulated power cut, one in every PAGES_PER_TORN pages is torn: each of its sectors is kept
- * or lost independently. One in every SECTORS_PER_TORN sectors is only partially written.
+ * In a simulated power cut, one in every PAGES_PER_TORN pages is torn, which means that each of its
+ * sectors is kept or lost independently. One in every SECTORS_PER_TORN sectors is only partially
+ * written.
  */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
@@ -38,7 +39,10 @@ struct names {
 struct pending {
     const struct op *op;
     bool durable; /* True if this write is durable, although earlier writes may not be. */
-    /* True if this write failed. Its data may be on disk, but no fsync will persist the data. */
+    /*
+     * True if this write failed. Its data might be on disk, but no fsync will make the data
+     * durable.
+     */
     bool failed;
 };
 
@@ -212,8 +216,8 @@ static void make_durable(struct image *image, struct file *file)
 }
 
 /*
- * Completes the journal operation that is in progress, by applying the effects that occur only when
- * the operation finishes.
+ * Applies the effects that a file operation has only once it returns. For example, a completed
+ * fsync makes the file's data durable.
  */
 static void complete_op(struct image *image, const struct op *op)
 {
@@ -339,8 +343,8 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
 }
 
 /*
- * Applies an unsynced write to those sectors in which the write reached the disk. Occasionally
- * writes only part of a sector.
+ * Applies an unsynced write to the sectors that were randomly chosen to keep that write.
+ * Occasionally writes only part of a sector.
  */
 static void apply_write_randomly(struct content *content, const struct pending *pending,
                                  size_t number, const size_t *seen, const uint8_t *data,
@@ -428,7 +432,7 @@ static bool is_zero(const uint8_t *data, size_t len_bytes)
     return len_bytes == 0 || (data[0] == 0 && memcmp(data, data + 1, len_bytes - 1) == 0);
 }
 
-/* Writes a file sparsely, skipping the all-zero pages that are common in a log. */
+/* Writes a sparse file by skipping all-zero pages, which are common in Raft log files. */
 static void put_file(const char *path, const struct content *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);

@@ -38,31 +38,31 @@ enum cut {
  */
 struct image *image_create(struct journal *journal);
 
-/* Frees the image. */
+/* Frees the disk model. */
 void image_destroy(struct image *image);
 
 /* Replays the journal's next operation. Returns false at the end of the journal. */
 bool image_advance(struct image *image);
 
-/* Returns the number of operations replayed so far. */
+/* Returns the number of journal operations replayed so far. */
 size_t image_position(const struct image *image);
 
 /*
- * Returns the number of the last step that the workload had started at the current replay position
- * in the journal.
+ * Returns the number of the last workload step that was started in the part of the journal replayed
+ * so far.
  */
 uint64_t image_tried(const struct image *image);
 
 /*
- * Returns the number of the last step that the workload had acknowledged at the current replay
- * position in the journal.
+ * Returns the number of the last workload step that was acknowledged in the part of the journal
+ * replayed so far.
  */
 uint64_t image_acked(const struct image *image);
 
 /*
- * Creates a directory at `path` with the content that a power cut during the last replayed
- * operation would leave. The path must not exist yet. *random is the random number state used for
- * all random choices.
+ * Simulates a power cut during the last replayed file operation, and writes the surviving files to
+ * a new directory at `path`. The path must not exist yet. *random is the state of the random number
+ * generator.
  */
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);
 

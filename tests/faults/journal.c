@@ -42,7 +42,7 @@ void journal_reset(struct journal *journal, const char *root)
 
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out)
 {
-    /* Search from the newest entry, because inode numbers are reused. */
+    /* Search from the most recently registered file, because inode numbers are reused. */
     for (size_t i = journal->file_count; i-- > 0;) {
         if (journal->files[i].inode == inode && journal->files[i].device == device) {
             *out = (uint32_t)i;

@@ -33,7 +33,7 @@ enum op_kind {
     OP_RESIZE,  /* Sets the length of `file` to `offset` bytes. */
     OP_RESERVE, /* Extends `file` to a length of at least `offset` bytes. */
     OP_SYNC,    /* Makes a file's content, or a directory's entries, durable. */
-    /* A failed fsync. Unsynced writes may be lost, and no later fsync persists them. */
+    /* A failed fsync. Unsynced writes might be lost, and no later fsync makes them durable. */
     OP_SYNC_FAILED,
     OP_REREAD, /* Drops the cached pages of `file` after a failed fsync. */
     /* Renames the entry `name` in directory `dir` to `other`, replacing any existing entry. */
@@ -47,8 +47,8 @@ struct op {
     enum op_kind kind;
     bool durable;
     /*
-     * True if the write failed. Its data is not visible in the file, but parts of the data may be
-     * on disk.
+     * True if the write failed. Reads of the file do not return its data, but parts of the data
+     * might be on disk.
      */
     bool failed;
     uint32_t file; /* Index into journal.files. */
@@ -89,16 +89,17 @@ enum call {
 struct fault {
     bool armed;
     enum call call;
-    uint64_t nth;    /* Which call of that kind gets the fault, counted from 1. */
+    /* The fault is injected into the nth call of the chosen kind. The first call has number 1. */
+    uint64_t nth;
     bool persistent; /* If true, the nth call and all later calls of the same kind fail. */
     /* The errno value with which the call fails, or 0 to cause a short read or write instead. */
     int error;
     /*
-     * If true, no call fails. Instead, the process exits just before the nth operation would be
-     * recorded in the journal.
+     * If true, the fault is a simulated SIGKILL instead of a failed call. The process exits just
+     * before its nth file operation is recorded in the journal.
      */
     bool kill;
-    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
+    bool no_direct_io; /* If true, the simulated file system does not support O_DIRECT. */
 };
 
 /* The outcome that a process under test reports. */

@@ -3,7 +3,11 @@
  * journal. fsync is only recorded, not performed, because durability is simulated and the directory
  * is in memory.
  */
-#undef _FORTIFY_SOURCE /* _FORTIFY_SOURCE would wrap the functions that this file defines. */
+/*
+ * With _FORTIFY_SOURCE, libc's headers would define wrappers for the functions that this file
+ * replaces.
+ */
+#undef _FORTIFY_SOURCE
 
 #include "tests/faults/layer.h"
 
@@ -49,8 +53,8 @@ static struct image *image;
 pthread_mutex_t layer_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct open_file open_files[FDS_MAX];
 /*
- * True while this thread holds layer_lock and the test code itself calls file functions. Those
- * calls go straight to libc, without being recorded or made to fail.
+ * True while this thread holds layer_lock and the fault injection code is itself calling file
+ * functions. Such calls go straight to libc. They are neither recorded nor made to fail.
  */
 static _Thread_local bool inside;
 
@@ -71,9 +75,9 @@ void layer_stop(void)
 /* ---- faults -------------------------------------------------------------------------------- */
 
 /*
- * Counts a file system call and returns true if the fault should be injected into that call. If
- * fault->error is 0, the call must then transfer fewer bytes than requested. Otherwise the call
- * must fail. The caller must hold layer_lock.
+ * Counts a file system call, and returns true if the fault should be injected into that call. The
+ * fault is a short read or write if fault->error is 0, and an error otherwise. The caller must hold
+ * layer_lock.
  */
 static bool fault_fires(enum call call, const struct open_file *file)
 {
@@ -95,8 +99,8 @@ static bool fault_fires(enum call call, const struct open_file *file)
 }
 
 /*
- * Like fault_fires(), but for calls that have no short read or write. Sets errno if the call should
- * fail.
+ * Like fault_fires(), but for calls other than reads and writes, where the only possible fault is
+ * an error. Sets errno if the call should fail.
  */
 bool layer_should_fail(enum call call)
 {
@@ -108,8 +112,8 @@ bool layer_should_fail(enum call call)
 }
 
 /*
- * Exits the process if the injected fault is a kill and the journal has reached the chosen
- * operation. Called with layer_lock held before each file operation.
+ * Exits the process if the injected fault is a simulated SIGKILL that is due at the next file
+ * operation. Called before each file operation, with layer_lock held.
  */
 static void exit_if_kill_due(void)
 {
@@ -131,8 +135,8 @@ static void record_step(enum op_kind kind, uint64_t step)
 {
     (void)pthread_mutex_lock(&layer_lock);
     /*
-     * A resumed run repeats workload steps that the previous process already reported, so record
-     * only new steps.
+     * A resumed workload repeats steps that the previous process already reported, so record only
+     * new steps.
      */
     if (layer_journal != NULL &&
         step > *(kind == OP_TRY ? &layer_journal->tried : &layer_journal->acked)) {
@@ -293,9 +297,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If the injected fault is a kill at this operation, exit now, before the file is
-             * opened. The operation is recorded only after the file has been opened, which would be
-             * too late for the kill.
+             * If a simulated SIGKILL is due, exit before open() creates or truncates the file. The
+             * usual check runs when the operation is recorded, and by then the file would already
+             * have changed.
              */
             exit_if_kill_due();
         }
@@ -490,8 +494,8 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     }
     if (file != NULL && allowed > 0) {
         /*
-         * Part of a failed write may reach the disk, so the write is recorded in the journal,
-         * although it is not performed on the real file.
+         * Part of a failed write might reach the disk. The journal therefore records the write,
+         * although the real file is not changed.
          */
         op = layer_record(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
@@ -527,8 +531,8 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
 }
 
 /*
- * If the file's operations are being recorded, writes each buffer separately. A power cut could
- * split the write anyway.
+ * Replaces writev(). If the file's operations are being recorded, writes each buffer separately.
+ * This is realistic, because a power cut can also split a write.
  */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
 {
@@ -666,8 +670,8 @@ int fdatasync(int fd)
 }
 
 /*
- * sync_file_range() makes nothing durable. However, a call that waits for writeback reports a
- * pending writeback error, so a later fsync does not see that error.
+ * sync_file_range() makes nothing durable. However, if the call waits for writeback, it reports and
+ * clears any pending writeback error. A later fsync then does not see that error.
  */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
@@ -678,8 +682,8 @@ int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 }
 
 /*
- * Dropping a file's cached pages exposes the disk's content, which lacks the writes lost by a
- * failed fsync. The simulation rereads the whole file, regardless of len_bytes.
+ * Once a file's cached pages are dropped, reads return what is on the disk, without the writes that
+ * a failed fsync lost. The simulation rereads the whole file, regardless of len_bytes.
  */
 int posix_fadvise(int fd, off_t offset, off_t len_bytes, int advice)
 {

@@ -17,8 +17,8 @@
 
 /*
  * Starts recording the file operations under the directory journal->root, and starts injecting
- * journal->fault. `image` must model the disk as it was when the journal began. The layer takes a
- * file's real content from `image` after a failed fsync.
+ * journal->fault. `image` must model the disk as it was when the journal began. After a failed
+ * fsync, a file's real content is taken from that model.
  */
 void layer_start(struct journal *journal, struct image *image);
 

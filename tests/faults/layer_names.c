@@ -1,7 +1,11 @@
 /*
  * Interposes on the calls that create directories, and that rename or remove directory entries.
  */
-#undef _FORTIFY_SOURCE /* _FORTIFY_SOURCE would wrap the functions that this file defines. */
+/*
+ * With _FORTIFY_SOURCE, libc's headers would define wrappers for the functions that this file
+ * replaces.
+ */
+#undef _FORTIFY_SOURCE
 
 #include <errno.h>
 #include <fcntl.h>

@@ -28,7 +28,10 @@ struct layer_location {
     const char *name;
 };
 
-/* Resolves a path to a location. Returns false if the path is outside the watched directory. */
+/*
+ * Splits a path into its parent directory and its last component. Returns false if the path is
+ * outside journal->root.
+ */
 bool layer_locate(int dir_fd, const char *path, struct layer_location *out);
 
 /*

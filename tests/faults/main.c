@@ -25,8 +25,8 @@
 
 #define EFFORT_DEFAULT 300
 /*
- * Run more worker processes (jobs) than there are CPU cores, because each job spends much of its
- * time waiting.
+ * Run more test processes than there are CPU cores, because each process spends much of its time
+ * waiting.
  */
 #define JOBS_PER_CORE 4
 #define PROGRESS_S    30
@@ -35,7 +35,7 @@
 struct arguments {
     uint64_t effort;
     uint64_t seeds;
-    uint64_t seed; /* 0 if --seed was not given. */
+    uint64_t seed; /* The value of --seed, or 0 if that option was not given. */
     uint64_t jobs;
     bool first;
     bool parts[SWEEP_PARTS];
@@ -203,11 +203,11 @@ static void add(struct tally *to, const struct tally *tally)
 }
 
 /*
- * A process that runs one shard (a share of the test cases) of a workload. This struct is in shared
- * memory.
+ * A process that runs one shard, which is a share of a workload's test cases. This struct is in
+ * shared memory.
  */
 struct job {
-    pid_t pid; /* 0 if the job has not started. */
+    pid_t pid; /* The process that runs the job, or 0 if the job has not started. */
     struct ms_instant began;
     struct tally tally;
     bool has_ended;
@@ -248,8 +248,8 @@ static void begin_job(struct round *round, size_t number)
         }
         (void)sweep(workload, &own, journal_create(), journal_create(), &job->tally);
         /*
-         * rmdir() fails, as intended, if the directory holds files that were kept after a
-         * violation.
+         * If files were kept for inspection after a test failure, rmdir() fails and the directory
+         * remains, as intended.
          */
         (void)rmdir(scratch);
         exit(0);
@@ -382,7 +382,10 @@ int main(int argc, char **argv)
     struct sweep_options options = {.effort = arguments.effort,
                                     .call = arguments.call,
                                     .stop_at_first_failure = arguments.first};
-    /* Prefer a directory in memory, because fsync is simulated anyway. */
+    /*
+     * Prefer a directory on a memory file system. No real disk is needed, because fsync is only
+     * simulated.
+     */
     const char *given = getenv("TMPDIR");
     const char *base = given != NULL ? given : access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
     struct tally total = {0};

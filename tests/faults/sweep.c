@@ -26,9 +26,9 @@
 #define CUTS_PER_POINT 4
 
 /*
- * After about one in CUTS_PER_RESUME power cuts, the workload's script is resumed. About
- * CUTS_AFTER_RESUME more power cuts are then simulated in the resumed run. In a run that resumes
- * after a process kill, about CUTS_AFTER_KILL power cuts are simulated.
+ * The workload is resumed after about one in every CUTS_PER_RESUME power cuts. About
+ * CUTS_AFTER_RESUME further power cuts are simulated in such a resumed run. About CUTS_AFTER_KILL
+ * power cuts are simulated in a run that resumes after a process was killed.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
@@ -47,7 +47,7 @@ struct run {
     struct journal *second; /* Journal of the run that resumes after a simulated power cut. */
     struct tally *tally;
     uint64_t random;
-    struct place live; /* Directories in which the script runs. */
+    struct place live; /* Directories in which the workload runs. */
     struct place cut;  /* Directories left by a simulated power cut. */
     const char *part;
     /*
@@ -125,7 +125,8 @@ static void write_ops(const struct journal *journal, const char *path)
 }
 
 /*
- * Prints a violation, keeps the data directory and the journal for inspection, and returns false.
+ * Prints a test failure, keeps the data directory and the journal for inspection, and returns
+ * false.
  */
 static bool report_violation(struct run *run, const struct place *place, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -159,8 +160,8 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of the `total` test cases fit into the effort budget (options->effort). Each
- * test case reopens the workload's files `reopenings` times.
+ * Returns how many of the `total` test cases to run. options->effort limits how often the
+ * workload's files are reopened, and each test case reopens them `reopenings` times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -222,7 +223,7 @@ static bool cut_here(struct run *run, struct journal *journal, struct image *ima
                             journal->result.text);
 }
 
-/* Runs the workload without faults. It must reach its last step and leak nothing. */
+/* Runs the workload without faults. The workload must reach its last step and leak nothing. */
 static bool run_to_end(struct run *run, const struct place *place, struct journal *journal,
                        struct image *image)
 {
@@ -251,7 +252,7 @@ static bool run_to_end(struct run *run, const struct place *place, struct journa
     return true;
 }
 
-/* Resumes the script after a power cut, and checks a few more cuts in the resumed run. */
+/* Resumes the workload after a power cut, and checks a few more power cuts in the resumed run. */
 static bool resume_and_cut(struct run *run, uint64_t acked, uint64_t tried)
 {
     struct journal *journal = run->second;
@@ -310,8 +311,8 @@ static bool sweep_cuts(struct run *run)
 /* ---- kills ----------------------------------------------------------------------------------- */
 
 /*
- * Kills a process before its nth operation, resumes the script in a new process, and checks power
- * cuts in the resumed run.
+ * Kills the workload's process before its nth file operation. Then resumes the workload in a new
+ * process, and checks power cuts in the resumed run.
  */
 static bool kill_at(struct run *run, uint64_t nth)
 {
@@ -327,8 +328,8 @@ static bool kill_at(struct run *run, uint64_t nth)
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
         /*
-         * The process was not killed. Thread scheduling varies, so the run may simply have finished
-         * before its nth operation. Any other outcome is a failure.
+         * The process was not killed. This is acceptable only if the workload finished before its
+         * nth file operation, which can happen because thread scheduling varies.
          */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
@@ -381,7 +382,9 @@ struct failure {
      */
     int error;
     bool persistent;
-    /* True if the code under test must retry the failed call, so that the run must succeed. */
+    /*
+     * True if the code under test is expected to retry the failed call and finish without an error.
+     */
     bool must_succeed;
 };
 
@@ -412,8 +415,8 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
 }
 
 /*
- * Returns true if a run's result is acceptable for the injected failure. The run may succeed, or it
- * may fail with the I/O, disk space or memory error that matches the failure. An error must have a
+ * Returns true if a run's result is acceptable for the injected failure. Acceptable results are
+ * success, and the I/O, disk space or memory error that matches the failure. An error must have a
  * message.
  */
 static bool is_acceptable(const struct failure *failure, const struct run_result *result)
@@ -434,8 +437,8 @@ static bool is_acceptable(const struct failure *failure, const struct run_result
 }
 
 /*
- * Checks the files left by a failed run after simulated power cuts. Then resumes the script to its
- * end and checks again.
+ * Simulates power cuts on the files left by a failed run, and checks the results. Then resumes the
+ * workload, runs it to its end, and checks the files again.
  */
 static bool after_failure(struct run *run, struct image *image, const char *text)
 {
@@ -469,8 +472,8 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 
 /*
  * Prepares the directories for a run with an injected call failure. The directories are either
- * empty or contain the files of a process that was killed halfway through the script. Starting from
- * such files lets calls fail during recovery too.
+ * empty or contain the files of a process that was killed halfway through the workload. The second
+ * case makes it possible to inject failures into recovery.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -544,8 +547,8 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /*
-     * Runs with a persistent failure use more of the effort budget, because the code under test
-     * waits for the failure to clear.
+     * A run with a persistent failure takes longer, because the code under test waits for the
+     * failure to end. Such a run therefore counts more against options->effort.
      */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
@@ -554,9 +557,9 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * `total` is the number of calls in a run without faults. Up to that number, test only a
-         * random sample of the calls. Beyond it, test every call until the fault is no longer
-         * triggered.
+         * `total` is the number of calls in a run without faults. Inject the failure into only a
+         * random sample of the first `total` calls. Then try every further call, until a run ends
+         * without reaching the chosen call.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
@@ -633,8 +636,8 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     (void)snprintf(run.cut.memory, sizeof(run.cut.memory), "%s/cut-memory", options->scratch);
     *tally = (struct tally){0};
     /*
-     * sweep_cuts() runs even if power cuts were not selected, because it also counts the workload's
-     * file operations.
+     * sweep_cuts() also counts the workload's file operations, so it runs even if power cuts were
+     * not selected.
      */
     (void)(sweep_cuts(&run) && (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
            (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));

@@ -23,14 +23,11 @@ struct sweep_options {
     enum call call; /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
     /*
-     * Effort budget for each part of the test, or 0 for unlimited. The budget is the number of
-     * times that a workload whose `cost` is 1 may reopen its files.
+     * Limit on the work in each part of the test, or 0 for no limit. A workload's files are
+     * reopened at most this many times, divided by the workload's `cost`.
      */
     uint64_t effort;
-    /*
-     * Number of processes (shards) among which the workload's runs with kills and failing calls are
-     * divided.
-     */
+    /* Number of processes that share the workload's test cases for kills and failing calls. */
     uint64_t shards;
     /*
      * Number of this process among the processes that share the workload. Process 0 also simulates
@@ -52,8 +49,8 @@ struct tally {
     uint64_t failures;    /* Number of runs with a failing system call. */
     uint64_t allocations; /* Number of runs with a failing allocation. */
     /*
-     * Estimated number of runs with an injected call failure, summed over all processes that share
-     * the workload. The estimate assumes that no run is skipped.
+     * Estimated number of runs with an injected call failure that are needed to test every call.
+     * This is the total for all processes that share the workload.
      */
     uint64_t expected;
     uint64_t bad;

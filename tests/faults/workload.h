@@ -20,14 +20,18 @@ struct place {
      * this directory.
      */
     char data[512];
-    char memory[512]; /* Directory in memory, which a power cut empties. */
-    bool crashed;     /* True if the previous process that used these directories crashed. */
+    /* Directory on a memory file system. A simulated power cut empties this directory. */
+    char memory[512];
+    bool crashed; /* True if the previous process that used these directories crashed. */
 };
 
 struct workload {
     const char *name;
-    bool no_direct_io; /* Simulate a file system without O_DIRECT. */
-    /* True if the data directory (place.data) is in memory. Power cuts are then not tested. */
+    bool no_direct_io; /* If true, the simulated file system does not support O_DIRECT. */
+    /*
+     * True if place.data represents a directory in memory rather than on disk. Power cuts are then
+     * not tested.
+     */
     bool in_memory;
     unsigned cost;      /* Relative cost of reopening the workload's files once. */
     unsigned last_step; /* Number of the script's last step. */

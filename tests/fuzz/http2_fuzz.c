@@ -1,6 +1,6 @@
 /*
  * Fuzzes the HTTP/2 server with arbitrary frames. The test's request handler responds immediately,
- * later, in chunks or never. No request state may remain after the connection closes.
+ * later, in chunks or never. All request state must be freed when the connection closes.
  *
  * The first input byte selects whether the client reads responses. Each following frame has one
  * byte each for type, flags, stream id and payload length, and then the payload.
@@ -150,8 +150,8 @@ static void start(void)
 }
 
 /*
- * Runs one event loop iteration, then responds to the oldest pending call unless that call is
- * streaming.
+ * Runs one event loop iteration. Then responds to the oldest pending request, unless its response
+ * is being streamed.
  */
 static void run_iteration(int fd, bool reads)
 {

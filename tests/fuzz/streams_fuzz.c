@@ -1,6 +1,6 @@
 /*
- * Fuzzes watch and lease keep-alive streams while keys change. No stream state may remain after the
- * client disconnects.
+ * Fuzzes watch and lease keep-alive streams while keys change. All stream state must be freed when
+ * the client disconnects.
  *
  * The first input byte selects the gRPC method. The remaining input is a sequence of steps. Each
  * step has one byte for the action, one byte for the data length, and then the data.

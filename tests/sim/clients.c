@@ -21,7 +21,7 @@ struct sim_client {
     node_id node;  /* The node that the client is connected to. */
     uint64_t wait; /* Number of the current timer. Events from older timers are ignored. */
     uint64_t attempts;
-    bool accepted; /* True if any node has accepted the proposal. */
+    bool accepted; /* True if any node has accepted the client's current proposal. */
     struct machine_command command;
     struct lin_operation operation;
     raft_index floor; /* The cluster's commit index when the client's current read began. */
@@ -299,13 +299,16 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
                          const struct raft_read_state *state)
 {
     if (state->id.client_id != node->read_client_id) {
-        /* Ignore the result, because the ReadIndex request was made before this node restarted. */
+        /*
+         * Ignore this ReadIndex result, because it belongs to a request from before this node
+         * restarted.
+         */
         return;
     }
     if (state->id.seq == node->renew_seq) {
         /*
-         * The quorum's responses confirm only that this node was the leader when it made the
-         * ReadIndex request. The leader lease therefore starts at the time of that request.
+         * The leader lease starts at the time of the ReadIndex request, not the time of the result.
+         * The quorum's responses prove only that this node was the leader when it made the request.
          */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =

@@ -43,14 +43,14 @@ void entry_log_reset(struct entry_log *log, raft_index base_index, raft_term bas
 /* Releases all entries and frees the log. */
 void entry_log_fini(struct entry_log *log);
 
-/* A log record, which becomes durable atomically. */
+/* One write to the Raft log. The whole record becomes durable atomically. */
 struct record {
     STAILQ_ENTRY(record) next;
     uint64_t seq;
-    struct raft_slice entries; /* Private copies of the entries. */
+    struct raft_slice entries; /* The record's own copies of the entries. */
     bool has_hard;
     struct raft_hard_state hard;
-    /* Private copy of a snapshot that replaces the log and the state machine, or NULL. */
+    /* The record's own copy of a snapshot that replaces the log and the state machine, or NULL. */
     struct raft_snapshot *snapshot;
     /*
      * Index of the membership change that produced `conf`, or 0 if the record has no configuration.
@@ -88,8 +88,8 @@ void disk_lose(struct record_list *records);
 void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index keep_after);
 /*
  * Rebuilds the state machine from the snapshot and the log, up to the stored commit index. Stops
- * before a membership change whose configuration is not on disk, because raftd must apply that
- * change.
+ * before a membership change if the resulting configuration is not on disk, because only raftd can
+ * compute that configuration.
  */
 void disk_rebuild(const struct disk *disk, struct machine *machine);
 

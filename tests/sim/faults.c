@@ -1,5 +1,6 @@
 /*
- * Injects random faults, using the weights in the run's profile.
+ * Injects random faults. The run's profile (struct sim_profile) sets the probability of each kind
+ * of fault.
  */
 #include "tests/sim/sim.h"
 
@@ -83,7 +84,8 @@ static void campaign(struct sim *sim, struct sim_node *node)
         return;
     }
     REPORT(node->id, "is forced to campaign", "", "");
-    (void)MEMORY_TRY(node, raft_campaign(node->raft)); /* It is harmless if this call fails. */
+    /* The simulation does not depend on this campaign, so ignore errors. */
+    (void)MEMORY_TRY(node, raft_campaign(node->raft));
     node_refresh_status(sim, node);
     node_touch(sim, node);
 }
@@ -151,7 +153,7 @@ void faults_inject(struct sim *sim)
         if (node->raft != NULL) {
             const node_id peer = sim_any_node(sim)->id;
 
-            /* It is harmless if this call fails. */
+            /* The simulation does not depend on this campaign, so ignore errors. */
             (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer));
             node_refresh_status(sim, node);
             node_touch(sim, node);

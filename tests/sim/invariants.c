@@ -17,13 +17,16 @@
  * also determine all earlier entries in the log.
  */
 struct known_entry {
-    raft_index index; /* 0 marks a free slot. */
+    raft_index index; /* The entry's log index, or 0 if this hash table slot is free. */
     raft_term term;
     raft_term term_before;
     uint64_t digest;
 };
 
-/* A hash table with open addressing, kept at most half full. */
+/*
+ * All entries that any node has created, in a hash table with open addressing. The table is kept at
+ * most half full.
+ */
 struct entry_oracle {
     struct known_entry *slots;
     size_t capacity;
@@ -184,7 +187,10 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
         return false;
     }
     if (index <= node->disk.snapshot.applied || index < node->disk.log.base_index) {
-        /* The entry is already committed on that node, and was checked when it was applied. */
+        /*
+         * The node's snapshot or compacted log covers this entry, so the entry is committed. It was
+         * checked when it was applied.
+         */
         return true;
     }
     return entry_log_term(&node->disk.log, index, &own) && own == term;
@@ -213,8 +219,9 @@ static bool majority_voted(struct sim *sim, const struct raft_ids *voters, node_
 }
 
 /*
- * Checks that a new leader has votes from a majority (of both voter sets in a joint configuration)
- * and that its term is durable. Without a durable term, the same votes could elect the node again.
+ * Checks that a new leader has votes from a majority, and that its term is durable. A joint
+ * configuration requires a majority of both voter sets. If the term were not durable, the same
+ * votes could elect the node again after a crash.
  */
 static void check_election(struct sim *sim, const struct sim_node *node)
 {
@@ -250,8 +257,8 @@ static void check_leases(struct sim *sim, const struct sim_node *node)
 }
 
 /*
- * Checks that the entry at the leader's new commit index is durable on a majority (of both voter
- * sets in a joint configuration).
+ * Checks that the entry at the leader's new commit index is durable on a majority. A joint
+ * configuration requires a majority of both voter sets.
  */
 static void check_quorum(struct sim *sim, const struct sim_node *node)
 {
@@ -276,8 +283,8 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 
 /*
  * Returns true if the node's log has a committed membership change that the node has not applied.
- * An entry is ignored if its term differs from the term of the committed entry at the same index,
- * because the Raft core is about to replace such an entry.
+ * Entries that conflict with the committed log do not count, because the Raft core is about to
+ * replace them.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {
@@ -460,8 +467,9 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     }
     if (message->term <= node->forgotten_term) {
         /*
-         * Skip the check for a double vote. In this term, only the vote cast by the previous
-         * machine with this node id counts, and no other candidate can still win the election.
+         * The previous machine with this node id might have voted in this term, so skip the check
+         * for a double vote. Only that machine's vote counts, and no other candidate can still win
+         * the election.
          */
         return;
     }
@@ -478,8 +486,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     raft_term own_term = 0;
 
     /*
-     * Skip the check of the acknowledged entry if a later term is on disk. The disk write that
-     * stored the later term might have replaced that entry too.
+     * If a later term is on disk, do not check that the acknowledged entry is on disk. The write
+     * that stored the later term might also have replaced the entry.
      */
     if (message->index <= node->disk.log.base_index || node->disk.hard.term > message->term) {
         return;

@@ -157,8 +157,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
         }
         if (added >= max_records) {
             /*
-             * The next call to journal_send() determines whether all records of this write have
-             * been sent.
+             * The limit on records is reached. The next call to journal_send() determines whether
+             * this write needs more records.
              */
             break;
         }
@@ -171,9 +171,9 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * `last` and `term` identify the end of the log on disk. Returns true if `write` contains the entry
- * or snapshot with that index and term. Sets *entries to the number of entries of `write` that are
- * on disk.
+ * Returns true if the log on disk ends with an entry or snapshot from `write`. The log on disk ends
+ * at index `last` with term `term`. Sets *entries to the number of entries of `write` that are on
+ * disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {

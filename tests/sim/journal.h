@@ -1,5 +1,6 @@
 /*
- * Simulated log client: tracks the writes that raftd has issued and storaged has not acknowledged.
+ * Simulates raftd's log client, which tracks the Raft log writes that storaged has not acknowledged
+ * yet.
  *
  * The rules match raftd's real log client. Each write is kept until it is durable. After storaged
  * restarts, writes are resent from the end of its log. The commit index is written together with
@@ -20,7 +21,10 @@ struct write {
      * nonzero.
      */
     struct raft_message message;
-    /* Log index of the membership change whose configuration is to be written, or 0. */
+    /*
+     * If this write stores a cluster configuration, the log index of the membership change that
+     * produced it. Otherwise 0.
+     */
     raft_index conf_index;
     struct raft_conf_state conf;
     bool snapshot_sent;
@@ -49,7 +53,7 @@ struct journal {
     raft_term acked_last_term;
 };
 
-/* Initializes the journal of a newly started raftd from the disk. */
+/* Initializes the write tracking of a newly started raftd from the contents of the disk. */
 void journal_begin(struct journal *journal, const struct disk *disk);
 
 /* Frees all pending writes. */
@@ -69,8 +73,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* Determines which writes must be resent after storaged has restarted. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*
- * Returns the highest log index up to which the entries on disk will not be replaced. Entries of a
- * later term or a snapshot might soon replace the entries after that index.
+ * Returns the highest log index up to which no pending write will replace the entries on disk.
+ * After that index, a snapshot or entries of a later term might soon replace them.
  */
 raft_index journal_settled(const struct journal *journal);
 /*

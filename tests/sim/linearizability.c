@@ -199,13 +199,14 @@ static void check_revisions(const struct lin_operation *const *sorted, size_t co
                             struct lin_report *report)
 {
     /*
-     * Of all writes with a lower revision than the one being checked, this write was invoked last.
+     * The most recently invoked write among those with a lower revision than the revision being
+     * checked.
      */
     const struct lin_operation *latest = NULL;
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        /* Of all operations with the revision being checked, this operation returned first. */
+        /* The operation that returned first among those with the revision being checked. */
         const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
@@ -253,7 +254,7 @@ static int check_all_revisions(const struct lin_operation *operations, size_t co
 
 /* ---- explanations ---------------------------------------------------------------------------- */
 
-/* State for shrinking one key's non-linearizable history. */
+/* State for shrinking one key's non-linearizable history to a small counterexample. */
 struct shrink {
     struct lin_operation *operations;
     size_t count;
@@ -281,9 +282,9 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Returns true if the operation had no effect. Such an operation can be removed when a
- * counterexample is shrunk. A write cannot be removed, because a read of its value would then look
- * invalid. For a write, shrinking can drop only the response.
+ * Returns true if the operation had no effect, so that it can be removed from a counterexample. A
+ * write must stay, because a read of its value would otherwise look invalid. Only the write's
+ * response can be removed.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -292,8 +293,8 @@ static bool is_read_only(const struct lin_operation *operation)
 }
 
 /*
- * Builds the history as of the time `instant` in shrink->attempt, and returns the history's length.
- * Operations that had not returned by then become pending (they have no response).
+ * Copies the history as it was at the time `instant` into shrink->attempt, and returns the copy's
+ * length. In the copy, operations that had not returned by then have no response.
  */
 static size_t history_at(const struct shrink *shrink, uint64_t instant)
 {
@@ -330,8 +331,8 @@ static void shrink_end(struct shrink *shrink)
 
     if (returns == NULL) {
         /*
-         * Skip this attempt to shrink the counterexample. Shrinking only makes the explanation
-         * shorter.
+         * Give up this attempt to shrink the counterexample. The only consequence is a longer
+         * explanation.
          */
         return;
     }
@@ -361,10 +362,9 @@ static void shrink_end(struct shrink *shrink)
 }
 
 /*
- * Builds a copy of the history without the responses of the `count` operations that start at
- * `first`, and returns the copy's length. Read-only operations in that range are removed. Writes in
- * that range become pending (they have no response), and keep their revisions only if
- * keep_revisions is set.
+ * Copies the history, dropping the responses of the `count` operations that start at `first`.
+ * Returns the copy's length. Of those operations, the read-only ones are removed entirely. The
+ * writes stay, and keep their revisions only if keep_revisions is set.
  */
 static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bool keep_revisions)
 {
@@ -415,9 +415,9 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * Check the shortened history twice: with and without the revisions of the writes
-                 * whose responses were dropped. Either check might reach the search limit without a
-                 * result.
+                 * Check the shortened history twice, because either check might reach the search
+                 * limit without a result. One check keeps the revisions of the writes whose
+                 * responses were dropped, and the other check omits them.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);

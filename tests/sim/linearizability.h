@@ -32,7 +32,7 @@ enum lin_condition {
 
 enum lin_outcome {
     LIN_UNKNOWN =
-        0, /* No response arrived. The operation may take effect at any later time, or never. */
+        0, /* No response arrived. The operation might take effect at any later time, or never. */
     LIN_DONE = 1,     /* HTTP 200 or 204. */
     LIN_ABSENT = 2,   /* HTTP 404: GET or DELETE of a key that does not exist. */
     LIN_REJECTED = 3, /* HTTP 412: the precondition did not hold. */
@@ -58,16 +58,19 @@ struct lin_operation {
     uint64_t value;
     uint64_t expected; /* The revision required by LIN_IF_REVISION. */
     /*
-     * For LIN_DONE, this is the modification revision in the response. For LIN_UNKNOWN, this is the
-     * revision of the write, assuming that the write took effect. The value is 0 if the revision is
-     * not known.
+     * The modification revision, or 0 if it is not known. For LIN_DONE, this is the revision in the
+     * response. For LIN_UNKNOWN, this is the revision that the write has if it took effect.
      */
     uint64_t revision;
     uint64_t invoked;
     /* Time at which the response arrived. Must not be before `invoked`. Ignored for LIN_UNKNOWN. */
     uint64_t returned;
     uint64_t client; /* Client number, used only in the report. */
-    uint64_t tag;    /* Caller-defined reference for the report, such as a node, line or index. */
+    /*
+     * A number that helps to locate the operation, such as a node id, a line number or an index. It
+     * is used only in the report.
+     */
+    uint64_t tag;
 };
 
 enum lin_result {

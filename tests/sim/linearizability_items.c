@@ -11,7 +11,7 @@ uint64_t lin_mix(uint64_t number)
     return number ^ (number >> 31);
 }
 
-/* Returns the smallest revision above `last` that the history does not mention. */
+/* Returns the smallest revision above `last` that does not appear in the history. */
 static uint64_t unnamed_revision(const struct lin_items *items, uint64_t last)
 {
     size_t low = 0;
@@ -51,7 +51,7 @@ bool lin_items_next_revision(const struct lin_items *items, const struct lin_ite
 
     if (items->mention_count == 0 || own != 0) {
         /*
-         * There is only one candidate revision if the history uses no revisions, or if this write's
+         * There is only one revision to try if the history uses no revisions, or if this write's
          * revision is known.
          */
         *revision = own;
@@ -204,9 +204,9 @@ static void number_values(struct lin_items *items, uint64_t *values)
 }
 
 /*
- * If only one PUT wrote a value, and a GET returned that value with a revision, assigns the
- * revision to the PUT. The search then does not need to try other revisions for that PUT. `found`
- * is scratch space with one element for each value numbered by number_values().
+ * Infers the revisions of PUTs, so that the search does not need to try several revisions for them.
+ * If a GET returned a value that only one PUT wrote, that PUT gets the revision from the GET's
+ * response. `found` is scratch space with one element for each value numbered by number_values().
  */
 static void bind_revisions(struct lin_items *items, struct binding *found)
 {

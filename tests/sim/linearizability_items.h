@@ -40,13 +40,13 @@ struct lin_item {
      */
     uint32_t value;
     /*
-     * Links in a list of the operations that the search has not yet placed in its order. Completed
-     * and pending operations have separate lists.
+     * Links in the list of operations that the search has not yet added to the linearization.
+     * Operations with and without a response are in separate lists.
      */
     uint32_t next, prev;
     /*
-     * The closest earlier pending operation that differs from this one only in its invocation time,
-     * or LIN_NOTHING.
+     * The closest earlier operation that has no response and differs from this one only in its
+     * invocation time, or LIN_NOTHING.
      */
     uint32_t alike;
     bool ordered;
@@ -65,8 +65,8 @@ struct lin_mention {
 };
 
 /*
- * A completed operation that the search must place in its order before the key's revision exceeds
- * `revision`.
+ * A completed operation that depends on `revision`. In a linearization, the operation must come
+ * before any write with a higher revision.
  */
 struct lin_named {
     uint64_t revision;
@@ -80,12 +80,14 @@ struct lin_items {
      */
     struct lin_item *items;
     size_t count;
-    struct lin_mention *mentions; /* The revisions that appear in the history, in sorted order. */
+    /* The completed operations that depend on a specific revision, sorted by that revision. */
+    struct lin_mention *mentions;
     size_t mention_count;
     /* The revisions that appear in the history but cannot be attributed to a specific write. */
     struct lin_mention *open;
     size_t open_count;
-    struct lin_named *named; /* The revisions that appear in the history, in sorted order. */
+    /* The completed operations that depend on a specific revision, sorted by that revision. */
+    struct lin_named *named;
     size_t named_count;
     uint32_t completed_head;
     uint32_t pending_head;
@@ -95,8 +97,8 @@ struct lin_items {
 /* How an operation relates to a state of its key. */
 enum lin_fit {
     /*
-     * The operation cannot run in this state. This value is also used for an operation that has no
-     * response and would have no effect.
+     * The operation cannot run in this state. This value is also used if an operation without a
+     * response would have no effect.
      */
     LIN_FIT_NEVER,
     LIN_FIT_NOTHING, /* The operation matches the state and does not change it. */
@@ -118,11 +120,12 @@ void lin_items_fini(struct lin_items *items);
 enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *state);
 
 /*
- * Iterates over the revisions that a write could have after `state`. Set *choice to 0 before the
- * first call. Returns false when no candidates are left. A write whose revision is unknown has two
- * kinds of candidates. One is the smallest revision above that of `state` that does not appear in
- * the history. The others are the revisions that appear in the history and that the write could
- * have produced.
+ * Iterates over the revisions that a write could have if it ran in `state`. Set *choice to 0 before
+ * the first call. Returns false when no candidates are left.
+ *
+ * If the write's revision is unknown, the candidates are the revisions in the history that the
+ * write could have produced. One more candidate is the smallest revision that is above that of
+ * `state` and does not appear in the history.
  */
 bool lin_items_next_revision(const struct lin_items *items, const struct lin_item *item,
                              const struct lin_state *state, size_t *choice, uint64_t *revision);

@@ -234,7 +234,9 @@ static bool brute_step(const struct brute *brute, uint32_t done, struct cell cel
             }
         }
         if (revision == last) {
-            /* The operation changed nothing, so other revisions give the same result. */
+            /*
+             * The operation changed nothing, so trying other revisions would give the same result.
+             */
             return false;
         }
     }
@@ -382,8 +384,8 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
     expect_accepted(2209, &limits);
     expect_accepted(2821, &limits);
     /*
-     * For this seed, the search succeeds only if it retries with a pending write (a write without a
-     * response) moved to a later time.
+     * For this seed, the first search reaches its limit. The search succeeds only in a retry that
+     * postpones a write without a response.
      */
     expect_accepted(41180, &limits);
 }

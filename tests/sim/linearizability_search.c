@@ -51,8 +51,8 @@ struct visit {
     /* The operation that led to this search node, or LIN_NOTHING at the root. */
     uint32_t item;
     /*
-     * The most recent visit on the search path whose node was reached through a pending operation
-     * (an operation without a response). That visit can be this visit itself.
+     * The latest visit on the search path that was reached through an operation without a response.
+     * This can be the current visit.
      */
     uint32_t last_pending;
     /* The value of last_pending in the visit record of the parent search node. */
@@ -69,14 +69,9 @@ struct node {
      * Earliest return time of the completed operations that were already tried at this search node.
      */
     uint64_t earliest_return;
-    /*
-     * The length that search.trail had before the search added the operation that led to this node.
-     */
+    /* Length of search.trail before the operation that led to this search node was added. */
     size_t trail;
-    /*
-     * Number of leading elements of items.named whose operations the search has already placed in
-     * its order.
-     */
+    /* Number of operations at the start of items.named that are already in the linearization. */
     size_t named;
     /*
      * Index of this search node's record in search.visits, or LIN_NOTHING if the node has no
@@ -95,18 +90,19 @@ struct node {
      */
     bool pending;
     /*
-     * True if a pending write led to this search node and no operation has depended on that write
-     * yet.
+     * True if this search node was reached through a write without a response, and no operation has
+     * depended on that write yet.
      */
     bool idle;
 };
 
 /*
- * A pending write that a retry of the search should move to a later time. The search needed this
+ * A write without a response that the search should postpone in a retry. The search needed this
  * write at its deepest dead end, but had already used the write earlier.
  */
 struct postponement {
-    size_t place;   /* The write's position in the input, or SIZE_MAX if there is no such write. */
+    /* The write's index in the input array, or SIZE_MAX if there is no write to postpone. */
+    size_t place;
     uint64_t until; /* The invocation time of the operation that needed the postponed write. */
 };
 
@@ -115,7 +111,10 @@ struct search {
     size_t completed_left;
     struct node *nodes; /* The search stack. */
     size_t depth;
-    /* The operations that the search has placed in its order so far, first to last. */
+    /*
+     * The linearization that the search has built so far, as a list of operations from first to
+     * last.
+     */
     uint32_t *trail;
     size_t trail_length;
     struct lin_hash ordered_hash; /* Hash of the set of completed operations in `trail`. */
@@ -125,7 +124,10 @@ struct search {
     size_t visit_count;
     const struct lin_limits *limits;
     uint64_t steps;
-    /* The lowest value of completed_left that the search has seen at any dead end. */
+    /*
+     * The smallest number of completed operations that remained to be ordered at any dead end so
+     * far.
+     */
     size_t fewest_left;
     struct postponement postponement;
 };
@@ -199,8 +201,8 @@ static int grow_visits(struct search *search)
 }
 
 /*
- * Compares the current search node with the earlier node recorded in `visit`. Returns true if every
- * pending write used by the earlier node is also used by the current node.
+ * Returns true if the current search node has used every pending write that the earlier node
+ * `visit` had used. A pending write is a write without a response.
  */
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
@@ -291,7 +293,10 @@ static void put_in_order(struct search *search, uint32_t number)
     search->trail[search->trail_length++] = number;
 }
 
-/* Undoes put_in_order() for the last item. The item's prev and next links are still valid. */
+/*
+ * Removes the last operation from the linearization, undoing put_in_order(). This relies on the
+ * operation's prev and next links still being valid.
+ */
 static void take_back(struct search *search)
 {
     uint32_t number = search->trail[--search->trail_length];
@@ -318,7 +323,7 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 }
 
 /*
- * Appends to the search's order all operations that can come next and that match the key's state
+ * Appends to the linearization all operations that can come next and that match the key's state
  * without changing it.
  */
 static void absorb(struct search *search, const struct lin_state *state)
@@ -384,8 +389,8 @@ static uint32_t next_item(struct search *search, struct node *node)
 }
 
 /*
- * Pushes a node onto the search stack. Appends operation `number` (LIN_NOTHING at the root) to the
- * order, followed by all read-only operations that match the state.
+ * Pushes a node onto the search stack. Appends operation `number` to the linearization, followed by
+ * all read-only operations that match the state. `number` is LIN_NOTHING for the root node.
  */
 static void push_node(struct search *search, const struct lin_state *state, uint32_t number)
 {
@@ -423,13 +428,13 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
-    /* A node whose `idle` flag is set always has a parent. */
+    /* If `idle` is set, a write led to this node, so the node has a parent on the stack. */
     return node->idle &&
            lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
 
 /*
- * Returns true if an operation that the search has not ordered yet requires a revision lower than
+ * Returns true if an operation that is not in the linearization yet requires a revision lower than
  * `revision`.
  */
 static bool comes_too_late(const struct search *search, const struct node *node,
@@ -490,7 +495,10 @@ static bool descend(struct search *search)
     }
 }
 
-/* Pops the top node from the search stack and removes that node's operations from the order. */
+/*
+ * Pops the top node from the search stack and removes that node's operations from the
+ * linearization.
+ */
 static void ascend(struct search *search)
 {
     const struct node *node = &search->nodes[--search->depth];
@@ -504,8 +512,9 @@ static void ascend(struct search *search)
 }
 
 /*
- * If the search is at its deepest dead end so far, finds the most recently used pending write that
- * would let the search continue.
+ * Chooses a write to postpone in a retry, if the search is at its deepest dead end so far. Of the
+ * already used writes that have no response, picks the latest one that would let the search
+ * continue.
  */
 static void note_dead_end(struct search *search)
 {
@@ -640,7 +649,8 @@ int lin_search(const struct lin_operation *operations, size_t count,
     }
     /*
      * Postponing a write only adds constraints, so a linearization found in a retry is also valid
-     * for the original history. A violation found in a retry proves nothing.
+     * for the original history. A violation found in a retry proves nothing, because the added
+     * constraints could have caused it.
      */
     if (rc == MS_OK && retried == LIN_OK) {
         *result = LIN_OK;

@@ -15,7 +15,7 @@
 
 /* The payload of a normal entry. */
 struct machine_command {
-    /* ID of the client that sent the command. Must be less than MACHINE_SESSIONS_MAX. */
+    /* ID of the client that sent the command. The ID must be less than MACHINE_SESSIONS_MAX. */
     uint64_t client_id;
     uint64_t seq; /* Sequence number, starting at 1. */
     uint64_t ack; /* The client no longer needs results for sequence numbers below this value. */
@@ -35,7 +35,7 @@ struct machine_result {
 
 struct machine_cell {
     uint64_t value;
-    uint64_t revision; /* 0 if the key does not exist. */
+    uint64_t revision; /* The key's last revision, or 0 if the key does not exist. */
 };
 
 /* The whole state. It contains no pointers, so a snapshot is a plain copy. */

@@ -22,9 +22,9 @@
 #define UNDECIDED_PERCENT_MAX 1
 
 /*
- * Seeds that detect rare bugs. The comment on each seed describes its bug. These seeds always run
- * first. If you change how the simulation draws random numbers, the seeds produce different runs,
- * so use `make mutations` to check that the bugs are still detected.
+ * Seeds that expose rare bugs, each with a comment that describes the bug. These seeds always run
+ * first. If you change how the simulation draws random numbers, the seeds produce different runs.
+ * In that case, run `make mutations` to check that the bugs are still detected.
  */
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */
@@ -189,8 +189,8 @@ int main(int argc, char **argv)
     }
     show_totals(&totals);
     /*
-     * A history for which the checker reached its search limit is undecided and could hide a
-     * violation.
+     * If the checker reached its search limit on a history, that history could contain an
+     * undetected violation.
      */
     if (totals.undecided * 100 > totals.histories * UNDECIDED_PERCENT_MAX) {
         (void)printf("FAIL: more than %d%% of the histories are undecided\n",

@@ -204,10 +204,10 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if `member`, which was just added to the cluster again, can safely be replaced by a
- * new machine. The new machine's disk has no votes or entries, so the replacement is safe only if
- * no node still relies on the old machine. The old machine must not have a later term than `node`.
- * It also must not be in the configuration of any third node.
+ * Returns true if a re-added `member` can safely be replaced by a new machine with an empty disk.
+ * No node must still rely on the old machine's votes or entries. This requires that the old
+ * machine's term is not later than that of `node`, and that no third node has `member` in its
+ * configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -254,7 +254,7 @@ static void transfer(struct sim *sim, struct sim_node *node)
     node_id target = sim_any_node(sim)->id;
 
     REPORT(node->id, "is asked to transfer leadership", "", "target", target);
-    /* It is harmless if this call fails. */
+    /* The simulation does not depend on this leadership transfer, so ignore errors. */
     (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target));
     node_refresh_status(sim, node);
     node_touch(sim, node);
@@ -271,7 +271,7 @@ void members_change(struct sim *sim)
         transfer(sim, node);
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
-        /* It is harmless if this call fails. */
+        /* The simulation does not depend on this leadership transfer, so ignore errors. */
         (void)MEMORY_TRY(node, raft_forget_leader(node->raft));
         node_refresh_status(sim, node);
         node_touch(sim, node);

@@ -26,8 +26,8 @@ void memory_draw(struct sim *sim)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
         /*
-         * Inject no allocation failures, because a tick that fails would act as clock drift, which
-         * RAFT_READ_LEASE does not tolerate.
+         * Inject no allocation failures. A failed tick is skipped, which has the effect of clock
+         * drift, and RAFT_READ_LEASE does not tolerate clock drift.
          */
         sim->profile.alloc_failure_permille = 0;
     }

@@ -50,7 +50,10 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     bool lost;
     uint64_t delay_us;
 
-    /* This check ignores forwarded requests, whose sender field still names the original sender. */
+    /*
+     * check_response_durable() ignores forwarded requests, whose sender field still names the
+     * original sender.
+     */
     check_response_durable(sim, from, message);
     if (to == NULL) {
         return;

@@ -161,8 +161,8 @@ static struct raft_options options_of(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Returns the highest index known to be committed, from the hard state, the status page or the
- * applied index.
+ * Returns the highest log index that is known to be committed, according to the hard state, the
+ * status page or the applied index.
  */
 static raft_index known_commit(const struct sim_node *node)
 {
@@ -320,8 +320,8 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Randomly rolls back the stored commit index. Safety must not depend on that index, because a new
- * commit index does not trigger a sync and can be lost in a torn write. The bootstrap entries
+ * Randomly lowers the commit index on disk. Raft's safety must not depend on that index, because a
+ * new commit index is not synced by itself and can be lost in a torn write. The bootstrap entries
  * always stay committed.
  */
 static void roll_back_commit(struct sim *sim, struct disk *disk)

@@ -124,7 +124,7 @@ static void apply_one(struct sim *sim, struct sim_node *node, const struct raft_
     }
 }
 
-/* Returns true if the entry may be applied now, or false if it must wait for a disk write. */
+/* Returns true if the entry can be applied now, or false if it must wait for a disk write. */
 static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
 {
     const struct pending_conf *conf;
@@ -135,8 +135,9 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * No configuration is pending for this entry, so either the membership change was invalid
-         * or a snapshot includes it. In the second case, wait until that snapshot is durable.
+         * No configuration is being written for this membership change. Either the change was
+         * invalid, or a snapshot includes it. In the second case, wait until that snapshot is
+         * durable.
          */
         return entry->index > node->snapshot_seen;
     }

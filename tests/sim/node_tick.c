@@ -28,8 +28,8 @@ static node_id find_transferee(struct sim *sim, const struct sim_node *node)
 }
 
 /*
- * Starts or repeats a leadership transfer. Errors are ignored, because the next tick retries and
- * the leader eventually steps down.
+ * Starts or repeats a leadership transfer. Errors are ignored, because the next tick retries the
+ * transfer. If all attempts fail, the leader eventually steps down.
  */
 static void request_transfer(struct sim *sim, struct sim_node *node)
 {

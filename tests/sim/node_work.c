@@ -80,8 +80,8 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
     }
     if (check_conf_digest(&node->disk.snapshot.conf) != check_conf_digest(&node->machine.conf)) {
         /*
-         * A member that was added after the snapshot was taken would reject the snapshot, so
-         * request a newer one.
+         * The configuration has changed since the snapshot was taken. A member that is missing from
+         * the snapshot's configuration would reject the snapshot, so request a newer one.
          */
         node_want_snapshot(node->sim, node);
         return MS_EAGAIN;
@@ -140,7 +140,10 @@ void node_write_more(struct sim *sim, struct sim_node *node)
     }
 }
 
-/* Delivers the responses of all writes that have become durable. */
+/*
+ * Delivers the responses that were waiting for a log write, for all writes that have become
+ * durable.
+ */
 static void complete_writes(struct sim *sim, struct sim_node *node)
 {
     struct write *write;
@@ -188,8 +191,8 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * Stores the commit index in the status page, which survives a raftd crash. A follower limits the
- * stored index to journal_settled(), because later entries on its disk may still be replaced. A
+ * Stores the commit index in the status page, which survives a raftd crash. A follower stores no
+ * index above journal_settled(), because the later entries on its disk might still be replaced. A
  * leader needs no such limit, because it never replaces entries.
  */
 static void publish(struct sim_node *node)
@@ -223,9 +226,9 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Store the commit index in the status page only after routing the messages, because routing
-     * reveals which log entries are about to be replaced. The index must be stored before any
-     * message is delivered.
+     * Store the commit index in the status page at exactly this point. The Raft core's messages
+     * must have been routed, because they show which log entries are about to be replaced. However,
+     * no message must have been delivered yet.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -263,7 +266,7 @@ void node_work(struct sim *sim, struct sim_node *node)
             report_fail("endless-ready", "node %lu never runs out of work", node->id);
         }
         do_ready(sim, node);
-        /* Some writes need no disk I/O, so their responses are due immediately. */
+        /* Some log writes need no disk I/O, so they can complete immediately. */
         node_write_more(sim, node);
         complete_writes(sim, node);
     }
@@ -275,7 +278,8 @@ void node_work(struct sim *sim, struct sim_node *node)
 void node_touch(struct sim *sim, struct sim_node *node)
 {
     if (node->raft == NULL) {
-        node_write_more(sim, node); /* Keep writing the records that the crashed raftd had sent. */
+        /* raftd is down, but storaged still writes the log records that it has already received. */
+        node_write_more(sim, node);
     } else if (sim_chance(sim, 500)) {
         node_work(sim, node);
     } else if (!node->work_scheduled) {
@@ -301,7 +305,10 @@ void node_refresh_status(struct sim *sim, struct sim_node *node)
     check_basic(sim, node, &before);
 }
 
-/* Returns true if raft_step() may legitimately return this status under the simulated faults. */
+/*
+ * Returns true if `rc` is a status that raft_step() is allowed to return under the simulated
+ * faults.
+ */
 static bool tolerable(int rc)
 {
     return rc == MS_OK || rc == MS_ENOENT || rc == MS_EDROPPED || rc == MS_EFULL || rc == MS_ENOMEM;
@@ -334,8 +341,8 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /*
-         * Before it crashed, this node might have confirmed a leader lease that is still valid. The
-         * node must therefore not vote yet.
+         * Before it crashed, this node might have confirmed a leader lease that is still valid. A
+         * vote could elect a second leader during that lease, so ignore the vote request.
          */
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;

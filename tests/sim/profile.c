@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * Configures a run for RAFT_READ_LEASE. That mode is unsafe under partitions, because a leader that
- * has lost its peers notices the loss only at a later quorum check. These runs therefore have no
- * faults, and only leadership transfers and member removals change the leader.
+ * Configures a run that uses RAFT_READ_LEASE. That mode is unsafe under partitions, because a
+ * leader notices the loss of its peers only at its next quorum check. The run therefore has no
+ * faults. The leader changes only through leadership transfers and member removals.
  */
 static void draw_core_lease(struct sim *sim)
 {
@@ -73,7 +73,7 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Chooses the Raft core's options for which production uses non-default values. A separate random
+ * Randomly sets the Raft core options that have non-default values in production. A separate random
  * generator is used, so that the other random choices of a seed do not change.
  */
 static void draw_options(struct sim *sim)

@@ -140,8 +140,8 @@ void report_fail(const char *invariant, const char *format, ...)
 }
 
 /*
- * Signal handler that reports a crash. The handler is not async-signal-safe, but the signal is
- * raised in the Raft core, which never uses stdio.
+ * Signal handler that reports a crash. The handler uses stdio, which is not async-signal-safe. This
+ * is acceptable because the crash occurs in the Raft core, which never uses stdio.
  */
 static void crashed(int number)
 {

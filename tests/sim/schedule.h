@@ -14,11 +14,11 @@ enum event_kind {
     EVENT_TICK, /* A node's clock ticks. */
     /*
      * A message arrives. The event owns the payload. `generation` identifies the recipient machine,
-     * because several machines may have had the same node id over time.
+     * because a new machine can take over the node id of an earlier one.
      */
     EVENT_PACKET,
     EVENT_WORK,  /* raftd processes its pending work. */
-    EVENT_DISK,  /* A write batch becomes durable. `generation` is the batch number. */
+    EVENT_DISK,  /* A batch of log records becomes durable. `generation` is the batch number. */
     EVENT_APPLY, /* storaged applies entries. `generation` identifies the storaged process. */
     /*
      * Old log entries that the Raft core requested have been loaded from disk. `generation`

@@ -9,16 +9,19 @@
 
 #include "tests/sim/wire.h"
 
-/* Number of election timeouts within which all members must catch up after the faults stop. */
+/* After the faults stop, all members must catch up within this many election timeouts. */
 #define RECOVERY_ELECTIONS 60
-/* Number of election timeouts within which a leader with a stalled disk must be replaced. */
+/* A leader with a stalled disk must be replaced within this many election timeouts. */
 #define STALLED_ELECTIONS 20
-/* Fixed recovery time added for disk latency, which does not scale with the election timeout. */
+/*
+ * Extra time that the cluster gets to recover. It covers disk latency, which does not scale with
+ * the election timeout.
+ */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * Extra recovery time allowed for each log entry that a member is missing, in addition to one round
- * trip per entry. Catching up is slow when each message has one entry and only one message may be
- * in flight.
+ * For each log entry that a member is missing, the cluster gets this much extra time to recover,
+ * plus one network round trip. Catching up is slow if the run allows only one entry per message and
+ * one message in flight.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 
@@ -283,8 +286,8 @@ static bool all_applied(struct sim *sim, const struct raft_ids *ids, raft_index 
 }
 
 /*
- * Proposes a probe command, which tests whether the cluster makes progress, under a reserved client
- * id. All nodes must be running.
+ * Proposes a probe command to test whether the cluster makes progress. The command uses a reserved
+ * client id. All nodes must be running.
  */
 static void probe(struct sim *sim, struct sim_node *node)
 {
@@ -299,7 +302,7 @@ static void probe(struct sim *sim, struct sim_node *node)
     struct raft_entry entry = {.data = &command, .len_bytes = sizeof(command)};
     struct raft_slice copy = wire_copy_entries(&entry, 1);
 
-    /* Ignore the result, because the Raft core drops the proposal if there is no leader. */
+    /* Ignore errors. The Raft core is expected to drop the proposal if there is no leader. */
     (void)raft_propose(node->raft, copy.entries, 1);
     raft_slice_release(&copy);
     node_refresh_status(sim, node);
@@ -379,7 +382,10 @@ static void recover(struct sim *sim)
     }
 }
 
-/* Returns true if a node other than `old` is the leader and has applied beyond index `after`. */
+/*
+ * Returns true if a node other than `old` is the leader and its applied index is greater than
+ * `after`.
+ */
 static bool has_new_leader(const struct sim_node *now, const struct sim_node *old, raft_index after)
 {
     return now != NULL && now != old && now->machine.applied > after;

@@ -52,8 +52,8 @@ struct sim_profile {
     /* If true, leaders serve reads from a leader lease that a quorum has confirmed. */
     bool lease;
     /*
-     * If true, the run uses RAFT_READ_LEASE, and faults are restricted so that this read mode is
-     * safe.
+     * If true, the run uses the Raft core's own lease-based reads (RAFT_READ_LEASE). Faults that
+     * would make those reads unsafe are disabled.
      */
     bool core_lease;
     bool changes_members;
@@ -99,8 +99,8 @@ struct sim_node {
     bool exists;
     double rate; /* Clock speed relative to true time. */
     /*
-     * Number of earlier machines with this id. A member that is removed and added again may be a
-     * new machine.
+     * Number of earlier machines that had this node id. A member that is removed and added again
+     * sometimes gets a new machine with an empty disk.
      */
     uint64_t machines_before;
     /*
@@ -116,7 +116,7 @@ struct sim_node {
     uint64_t raft_generation;
     /* Number of failed allocations during the last call into the Raft core. */
     size_t alloc_failures;
-    /* The Raft core's status before the last call into the core; see memory_before(). */
+    /* The Raft core's status as saved by memory_before(), before the last call into the core. */
     struct raft_status before;
     struct raft_hard_state initial_hard;
     /*
@@ -151,8 +151,16 @@ struct sim_node {
     uint64_t renew_asked_at;
     raft_term renew_term;
     uint64_t lease_until;
-    raft_term no_lease_term; /* Term in which a leadership transfer disabled the leader lease. */
-    uint64_t transfer_since; /* Local time at which a leadership transfer began, or 0. */
+    /*
+     * The term in which this node started a leadership transfer. The node uses no leader lease for
+     * the rest of that term.
+     */
+    raft_term no_lease_term;
+    /*
+     * Time on the node's clock at which the current leadership transfer began, or 0 if there is
+     * none.
+     */
+    uint64_t transfer_since;
 
     /* Both raftd and storaged are paused until this time. */
     uint64_t paused_until;
@@ -168,7 +176,7 @@ struct sim_node {
     size_t batch;
     uint64_t batches; /* Number of disk write batches started so far. */
     uint64_t disk_slow_until;
-    uint64_t disk_stalled_until; /* No write completes before this time. */
+    uint64_t disk_stalled_until; /* No disk write completes before this time. */
     uint64_t batch_since;        /* Start time of the disk write that is in progress. */
     struct machine machine;
     bool snapshot_scheduled;
@@ -206,8 +214,9 @@ struct sim_totals {
     uint64_t alloc_failures; /* Allocation failures injected into the Raft cores. */
 };
 
-struct entry_oracle;    /* All entries ever created; see invariants.c. */
-struct cluster_clients; /* Defined in clients.c. */
+/* A table of all log entries that any node has created; see invariants.c. */
+struct entry_oracle;
+struct cluster_clients; /* The simulated clients; see clients.c. */
 
 struct sim {
     uint64_t seed;
@@ -264,7 +273,7 @@ void sim_schedule(struct sim *sim, uint64_t delay_us, enum event_kind kind, node
 
 /* ---- profile.c ---- */
 
-/* Derives the run's profile from the seed. */
+/* Derives the run's configuration and fault rates (struct sim_profile) from the seed. */
 void profile_draw(struct sim *sim);
 
 /* ---- memory.c: allocation failures ---- */
@@ -298,8 +307,8 @@ bool memory_should_retry(const struct sim_node *node, int rc, size_t *tries);
 /* ---- node.c: node life cycle ---- */
 
 /*
- * Creates a node. An initial member (voters > 0) starts with the bootstrap entries in its log. Any
- * other node starts empty.
+ * Creates a node. If `voters` is greater than 0, the node is an initial member and starts with the
+ * bootstrap entries in its log. Otherwise it starts with an empty log.
  */
 void node_create(struct sim *sim, node_id id, size_t voters);
 
@@ -311,14 +320,17 @@ void node_destroy(struct sim_node *node);
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /*
- * Updates whether the node is allowed to campaign. The node must first apply the membership change
- * that added its current machine to the cluster.
+ * Updates whether the node is allowed to campaign. A node is not allowed to campaign until it has
+ * applied the membership change that added its current machine to the cluster.
  */
 void node_update_candidacy(struct sim_node *node);
-/* Starts raftd from storaged's state. Does nothing while storaged is down. */
+/*
+ * Starts a node's raftd from the log and the state machine that storaged has. Does nothing while
+ * storaged is down.
+ */
 void node_start(struct sim *sim, struct sim_node *node);
 
-/* Crashes a node's raftd. Records already sent to storaged are still written. */
+/* Crashes a node's raftd. storaged still writes the log records that it has already received. */
 void node_kill_raftd(struct sim *sim, struct sim_node *node);
 
 /*
@@ -362,9 +374,9 @@ void node_refresh_status(struct sim *sim, struct sim_node *node);
  * Sends pending log writes to storaged. If the disk is idle, starts writing a batch of log records.
  */
 void node_write_more(struct sim *sim, struct sim_node *node);
-/* Makes the batch of log records that is being written durable. */
+/* Completes the disk write that is in progress, which makes its log records durable. */
 void node_written(struct sim *sim, struct sim_node *node);
-/* Delivers the responses attached to a completed storage message. */
+/* Delivers the responses that are attached to a completed MsgStorageAppend or MsgStorageApply. */
 void node_deliver(struct sim *sim, struct sim_node *node, const struct raft_message *message);
 /* Storage callbacks for the Raft core. Set their ctx argument to the simulated node. */
 extern const struct raft_storage node_storage;
@@ -431,8 +443,8 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the first node applies the membership change at `index`. Sometimes schedules a
- * removed member to be added again, and sometimes gives an added member a new machine.
+ * Called when the membership change at `index` is applied for the first time on any node. Sometimes
+ * schedules a removed member to be added again, and sometimes gives an added member a new machine.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);
@@ -467,7 +479,10 @@ void check_log(struct sim *sim, struct sim_node *node);
  * catch up from the log.
  */
 void check_streaming(const struct sim_node *node, node_id member);
-/* Checks that an outgoing vote or acknowledgment is backed by durable state. */
+/*
+ * Checks that a node sends a vote or an acknowledgment only after that vote or the acknowledged
+ * entries are durable.
+ */
 void check_response_durable(struct sim *sim, const struct sim_node *node,
                             const struct raft_message *message);
 /* Checks a state machine that was rebuilt from disk against the other nodes. */

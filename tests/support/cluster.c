@@ -31,8 +31,8 @@ bool cluster_can_cut(const struct cluster *cluster)
 /* ---- preparation ----------------------------------------------------------------------------- */
 
 /*
- * Writes the cluster key into the first node's directory. That directory is removed even if the
- * test dies.
+ * Writes the cluster key into the first node's directory, because that directory is removed even if
+ * the test dies.
  */
 static void write_key(struct cluster *cluster)
 {
@@ -118,8 +118,8 @@ static void format_initial_members(const struct cluster *cluster, char *dst, siz
 }
 
 /*
- * Extends the --cluster list of a joining node. Appends the peer URLs of the nodes that come after
- * the initial members, up to and including the joining node itself.
+ * Extends the --cluster list of a joining node. Appends the peer URLs of all earlier joining nodes,
+ * followed by the node's own URL.
  */
 static void append_joiner_urls(const struct cluster *cluster, const struct cluster_node *member,
                                char *urls, size_t urls_bytes)
@@ -199,8 +199,8 @@ void cluster_drain_notifications(const struct cluster *cluster)
 }
 
 /*
- * Stores the pids of a process's children in out and returns their number. Any of them may exit at
- * any time.
+ * Stores the pids of a process's children in `out` and returns their number. A listed child might
+ * exit at any time.
  */
 static size_t children_of(pid_t parent, pid_t *out, size_t max)
 {
@@ -260,8 +260,8 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     size_t count;
 
     /*
-     * Signal the supervisor before its workers. If the signal is SIGSTOP, this order keeps the
-     * supervisor from reacting to the suspended workers.
+     * Signal the supervisor before its workers. With SIGSTOP, the supervisor is then already
+     * suspended and cannot react to the suspension of its workers.
      */
     (void)kill(node->pid, signal_number);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);

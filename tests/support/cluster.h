@@ -1,8 +1,8 @@
 /*
  * Runs a cluster of real nodes for a test, with network partitions if the machine permits them.
  *
- * Nodes are identified by their position, starting at 0. A node's ID is its position plus one and
- * is never reused. All functions fail the test on error.
+ * Nodes are identified by their position, which is their index in the cluster's array of nodes. A
+ * node's ID is its position plus one and is never reused. All functions fail the test on error.
  */
 #ifndef METASTORE_TESTS_SUPPORT_CLUSTER_H
 #define METASTORE_TESTS_SUPPORT_CLUSTER_H
@@ -35,17 +35,21 @@ struct cluster_node {
     bool is_initial_member;
     bool cut; /* True if the node is disconnected from all peers. */
     /*
-     * True if the node belongs to the isolated group. Nodes in that group cannot reach each other
-     * but can reach all other nodes.
+     * True if the node cannot reach the other nodes that have this flag. It can still reach the
+     * nodes that do not have the flag.
      */
     bool isolated;
 };
 
 struct cluster {
-    size_t node_count; /* Number of nodes that the test may use, whether they are running or not. */
+    /* Number of nodes that are available to the test, whether they are running or not. */
+    size_t node_count;
     size_t initial_members;
     struct cluster_node nodes[CLUSTER_NODES_MAX];
-    /* If test_ns_fd is -1, all nodes use 127.0.0.1 and cannot be partitioned. */
+    /*
+     * The nodes' network namespaces. If network.test_ns_fd is -1, all nodes use 127.0.0.1 and
+     * cannot be partitioned.
+     */
     struct cluster_network network;
     /*
      * The reason why partitions are unavailable, if cluster_can_cut() returns false. Use it as the
@@ -90,7 +94,7 @@ void cluster_drain_notifications(const struct cluster *cluster);
 
 /*
  * Kills all processes of a running node with SIGKILL. If power_cut is true, also deletes the files
- * in the node's memory directory.
+ * in the node's --memory-dir.
  */
 void cluster_kill(struct cluster *cluster, size_t position, bool power_cut);
 
@@ -107,8 +111,8 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
 void cluster_cut(struct cluster *cluster, size_t position, bool cut);
 
 /*
- * Sets whether a node belongs to the isolated group. Nodes in that group cannot reach each other
- * but can reach all other nodes.
+ * Marks a node as isolated, or clears that mark. Two isolated nodes cannot reach each other, but
+ * both can reach all other nodes.
  */
 void cluster_isolate(struct cluster *cluster, size_t position, bool isolated);
 

@@ -132,8 +132,8 @@ static bool add_node(struct cluster_network *network, size_t position)
 }
 
 /*
- * Gives a node permanent ARP entries for all its peers. Without these entries, failed ARP lookups
- * would keep a restored link unusable for seconds.
+ * Gives a node permanent ARP entries for all its peers. Without these entries, ARP lookups would
+ * fail during a partition, and the link would stay unusable for seconds after the partition ends.
  */
 static bool add_static_arp_entries(const struct cluster_network *network, size_t position)
 {
@@ -197,7 +197,10 @@ void cluster_network_destroy(struct cluster_network *network)
     if (network->test_ns_fd < 0) {
         return;
     }
-    /* The kernel deletes a namespace and its links when the last reference to it is closed. */
+    /*
+     * The kernel deletes a namespace and its network interfaces when the last descriptor for the
+     * namespace is closed.
+     */
     for (size_t i = 0; i < network->count; i++) {
         (void)close(network->node_fd[i]);
     }

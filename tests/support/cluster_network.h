@@ -25,7 +25,7 @@ struct cluster_network {
 /*
  * Moves the calling thread into a new network namespace, and creates one namespace per node. The
  * process must have no other threads. If the machine does not permit namespaces, sets *reason and
- * returns false. The thread may still have been moved in that case.
+ * returns false. Even then, the thread might already be in a new namespace.
  */
 bool cluster_network_create(struct cluster_network *network, size_t count, const char **reason);
 
@@ -58,8 +58,8 @@ void cluster_network_cut_one_way(const struct cluster_network *network, size_t f
                                  bool cut);
 
 /*
- * Sets whether a node belongs to the isolated group. Nodes in that group cannot reach each other
- * but can reach all other nodes.
+ * Marks a node as isolated, or clears that mark. Two isolated nodes cannot reach each other, but
+ * both can reach all other nodes.
  */
 void cluster_network_isolate(const struct cluster_network *network, size_t position, bool isolated);
 

@@ -53,8 +53,8 @@ size_t cluster_state_leader(const struct cluster *cluster, size_t at)
 }
 
 /*
- * Returns the position of the leader that all running nodes agree on, or CLUSTER_NODES_MAX if they
- * do not agree on a leader.
+ * Returns the leader's index in the array of nodes if all running nodes agree on a leader.
+ * Otherwise returns CLUSTER_NODES_MAX.
  */
 static size_t common_leader(const struct cluster *cluster)
 {
@@ -176,7 +176,10 @@ char *cluster_state_read(const struct cluster *cluster, size_t at, const char *p
     return state;
 }
 
-/* Returns the keys under prefix if all running nodes have the same ones, or else NULL. */
+/*
+ * Returns the listing of the keys under `prefix` if it is the same on all running nodes. Otherwise
+ * returns NULL.
+ */
 static char *common_state(const struct cluster *cluster, const char *prefix)
 {
     char *first = NULL;

@@ -9,27 +9,30 @@
 #include "tests/support/cluster.h"
 
 /*
- * Returns the leader's position as reported by the running node `at`, or CLUSTER_NODES_MAX if that
- * node has no leader.
+ * Asks the running node `at` for its leader. Returns the leader's index in the array of nodes, or
+ * CLUSTER_NODES_MAX if the node has no leader.
  */
 size_t cluster_state_leader(const struct cluster *cluster, size_t at);
 
-/* Waits until all running nodes report the same leader, and returns its position. */
+/*
+ * Waits until all running nodes report the same leader, and returns the leader's index in the array
+ * of nodes.
+ */
 size_t cluster_state_wait_leader(const struct cluster *cluster);
 
 /* Waits until a node no longer reports itself as the leader. Fails the test on timeout. */
 void cluster_state_wait_follower(const struct cluster *cluster, size_t at, unsigned timeout_ms);
 
 /*
- * Waits until a node reports a leader other than old_leader, and returns that leader's position.
- * Fails the test on timeout.
+ * Waits until a node reports a leader other than old_leader, and returns the new leader's index in
+ * the array of nodes. Fails the test on timeout.
  */
 size_t cluster_state_wait_other_leader(const struct cluster *cluster, size_t at, size_t old_leader,
                                        unsigned timeout_ms);
 
 /*
- * Returns a node's local keys under prefix, with values and revisions, as one string. The caller
- * frees it.
+ * Returns the keys under `prefix` in a node's local store, with their values and revisions, as one
+ * string. The caller frees the string.
  */
 char *cluster_state_read(const struct cluster *cluster, size_t at, const char *prefix);
 

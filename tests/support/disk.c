@@ -53,7 +53,7 @@ static void run_reaper(int fd, int pipe_fd)
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGTERM, SIG_IGN);
     (void)!read(pipe_fd, &byte, 1);
-    (void)ioctl(fd, FITHAW, 0); /* Fails harmlessly if the file system is not frozen. */
+    (void)ioctl(fd, FITHAW, 0); /* This call fails harmlessly if the file system is not frozen. */
     _exit(0);
 }
 

@@ -13,7 +13,7 @@
 
 struct disk {
     int fd;        /* Root directory of the file system. */
-    int reaper_fd; /* Closing this pipe makes the reaper process thaw the file system. */
+    int reaper_fd; /* Closing this pipe makes the helper process (`reaper`) thaw the file system. */
     /*
      * A helper process that thaws the file system if the test dies, so that blocked processes can
      * exit.

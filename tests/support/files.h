@@ -30,7 +30,8 @@ void files_copy_tree(const char *from, const char *to);
 void files_write(const char *path, const void *data, size_t len_bytes);
 
 /*
- * Returns the file's content with a terminating zero. The caller frees it. len_bytes may be NULL.
+ * Returns the file's content with a terminating zero, in a buffer that the caller frees. Stores the
+ * length in *len_bytes unless len_bytes is NULL.
  */
 char *files_read(const char *path, size_t *len_bytes);
 

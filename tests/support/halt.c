@@ -1,6 +1,6 @@
 /*
- * The tracer runs in a separate process, because the tracer calls waitpid() for any child and would
- * otherwise reap the test's children.
+ * Implements the ptrace tracer. The tracer is a separate process, because it calls waitpid() for
+ * any child and would otherwise reap the test's children.
  */
 #include "tests/support/halt.h"
 

@@ -39,7 +39,7 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
  */
 void halt_wait(const struct halt *halt);
 
-/* Ends the tracer, which resumes any traced process that is still alive. */
+/* Ends the tracer process. Any traced process that is still alive then resumes. */
 void halt_fini(const struct halt *halt);
 
 #endif

@@ -72,8 +72,8 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 
     if (needed_bytes > malloc_usable_size(grown)) {
         /*
-         * Allocate twice the needed size, so that reallocations are rare. A sanitizer's realloc()
-         * always copies the data.
+         * Allocate twice the needed size, so that reallocations are rare. They are slow under a
+         * sanitizer, whose realloc() always copies the data.
          */
         grown = realloc(grown, 2 * needed_bytes);
     }

@@ -30,12 +30,12 @@ struct http_response {
 };
 
 struct http_request {
-    const char *method; /* NULL means GET. */
+    const char *method; /* The HTTP method, or NULL for GET. */
     const char *path;   /* Path and query, sent without escaping. */
-    const void *body;   /* NULL for no body. */
+    const void *body;   /* The request body, or NULL for none. */
     size_t body_bytes;
     const char *headers[8]; /* NULL-terminated list of "Name: value" strings. */
-    long timeout_ms;        /* 0 selects the default timeout. */
+    long timeout_ms;        /* Timeout of the request, or 0 for the default. */
 };
 
 /* Creates a client for a base URL such as "http://127.0.0.1:PORT". */

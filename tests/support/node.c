@@ -26,8 +26,9 @@
 enum {
     ARGUMENTS_MAX = 48,
     ENVIRONMENT_MAX = 256,
-    LISTEN_FD = 3,         /* The first descriptor passed by systemd socket activation. */
-    LOG_TAIL_BYTES = 16384 /* Amount of the node's log to print when a test fails. */
+    LISTEN_FD = 3, /* The first descriptor passed by systemd socket activation. */
+    /* Number of bytes to print from the end of the node's log output when a test fails. */
+    LOG_TAIL_BYTES = 16384
 };
 
 extern char **environ;
@@ -65,10 +66,12 @@ static void print_log_tail(const struct node *node)
 }
 
 /*
- * Waits until the test closes its end of the pipe, then removes the node's directories. A separate
- * reaper process does the removal because the test may have entered its own mount namespace. A test
- * that finishes normally writes one byte before closing the pipe. If that byte is missing, the test
- * has died, and the reaper prints the node's log.
+ * Runs the cleanup process (the reaper). It waits until the test closes its end of the pipe, and
+ * then removes the node's directories. This is a separate process because the test might have
+ * entered its own mount namespace.
+ *
+ * A test that finishes normally writes one byte before closing the pipe. If that byte is missing,
+ * the test has died, and the reaper prints the node's log output.
  */
 static void run_reaper(const struct node *node, int pipe_fd)
 {
@@ -147,8 +150,8 @@ static void add_args(const char **dst, size_t *count, size_t max, const char *co
 }
 
 /*
- * Sets --storage and --raft-log from $MS_TEST_STORAGE and $MS_TEST_RAFT_LOG, so that any test file
- * can run on another backend.
+ * Adds --storage and --raft-log arguments from $MS_TEST_STORAGE and $MS_TEST_RAFT_LOG, so that any
+ * test can run on a different storage backend.
  */
 static void add_storage(const char **dst, size_t *count)
 {
@@ -234,8 +237,8 @@ void node_spawn(struct node *node, const struct node_launch *launch)
         exec_node(node, launch, &line);
     }
     /*
-     * The child makes the same setpgid() call, because either the parent or the child can run
-     * first.
+     * The child makes the same setpgid() call, so that the process group exists no matter which
+     * process runs first.
      */
     (void)setpgid(node->pid, node->pid);
     node->pid_fd = pidfd_open(node->pid, 0);

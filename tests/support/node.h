@@ -31,14 +31,15 @@ struct node {
     char dir[128];        /* Temporary directory that holds the node's files on disk. */
     char data_dir[160];   /* --data-dir */
     char node_dir[192];   /* data_dir/1 */
-    char memory_dir[128]; /* --memory-dir, in /dev/shm */
-    char log_path[192];   /* Output of all runs of the node, appended in order. */
+    char memory_dir[128]; /* The node's --memory-dir, which is in /dev/shm. */
+    char log_path[192];   /* File to which every run of the node appends its output. */
     char admin_path[224]; /* node_dir/admin.sock */
     char ready_path[192]; /* NOTIFY_SOCKET */
     int ready_fd;         /* Socket that receives the node's sd_notify datagrams. */
     pid_t pid;            /* The supervisor's pid, or 0 if the node is not running. */
     int pid_fd;
-    int reaper_fd; /* Closing this pipe makes the reaper process remove the node's directories. */
+    /* Closing this pipe makes a cleanup process (the reaper) remove the node's directories. */
+    int reaper_fd;
     pid_t reaper;
     bool passed;
 };
@@ -49,9 +50,11 @@ struct node_launch {
     const char *const *environment; /* NULL-terminated NAME=value list, added to the environment. */
     /* If true, the default --port, --data-dir and --memory-dir arguments are omitted. */
     bool bare;
-    bool socket_activation; /* Pass listen_fd to the node as systemd would (LISTEN_FDS=1). */
-    int listen_fd;          /* Used only with socket_activation. */
-    rlim_t file_bytes_max;  /* RLIMIT_FSIZE for the node, or 0 for no limit. */
+    /* If true, listen_fd is passed to the node as systemd would pass it (LISTEN_FDS=1). */
+    bool socket_activation;
+    /* The listening socket to pass to the node if socket_activation is set. */
+    int listen_fd;
+    rlim_t file_bytes_max; /* RLIMIT_FSIZE for the node, or 0 for no limit. */
 };
 
 /* Creates the node's directories and reserves a port. Does not start the node. */
@@ -91,7 +94,7 @@ void node_kill_all(struct node *node);
 
 /* Simulates a power failure by calling node_kill_all() and node_clear_memory_dir(). */
 void node_power_cut(struct node *node);
-/* Deletes the contents of a stopped node's memory directory. */
+/* Deletes the contents of a stopped node's --memory-dir. */
 void node_clear_memory_dir(const struct node *node);
 
 /* Marks the test as passed, and stops the node if it is still running. */
@@ -112,10 +115,10 @@ bool node_is_sanitized(void);
  */
 const char *node_liveness_deadline(void);
 
-/* Returns true if the node's log contains text. */
+/* Returns true if the node's log output contains `text`. */
 bool node_log_has(const struct node *node, const char *text);
 
-/* Returns the node's whole log. The caller frees it. */
+/* Returns the node's whole log output, in a buffer that the caller frees. */
 char *node_log(const struct node *node);
 
 /*
@@ -132,7 +135,10 @@ const char *node_ctl(void);
  */
 int node_command(const char *const argv[], char *out, size_t out_bytes);
 
-/* Waits for a process, which need not be a child, to exit. Returns false on timeout. */
+/*
+ * Waits for a process to exit, and returns false on timeout. The process does not have to be a
+ * child of the caller.
+ */
 bool node_wait_gone(pid_t pid, int timeout_ms);
 
 #endif

@@ -17,8 +17,8 @@ enum {
     PATH_BYTES = 64,
     PAUSE_MS = 2, /* Pause after a successful request, to leave CPU time for the nodes. */
     /*
-     * Longer pause after a failure, so that requests that fail instantly do not fill the array of
-     * request records.
+     * Pause after a failed request. It is longer, so that requests that fail instantly do not fill
+     * the array of request records.
      */
     FAILURE_PAUSE_MS = 10
 };

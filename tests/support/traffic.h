@@ -26,7 +26,10 @@ struct traffic_request {
     int status; /* HTTP status, or 0 if there was no response. */
 };
 
-/* A writer or reader. While it is running, access it only through the functions below. */
+/*
+ * A background client that either writes or reads keys. While the client is running, access it only
+ * through the functions below.
+ */
 struct traffic {
     pthread_t thread;
     pthread_mutex_t lock;
@@ -36,7 +39,11 @@ struct traffic {
     char name[TRAFFIC_NAME_BYTES];
     bool stopping;
     size_t count; /* Number of completed requests. */
-    size_t acked; /* One-based number of the newest acknowledged write, or 0. */
+    /*
+     * Number of the newest acknowledged write, counted from 1, or 0 if no write has been
+     * acknowledged.
+     */
+    size_t acked;
     size_t stale; /* Number of stale reads. */
     struct traffic_request *requests;
 };
@@ -44,8 +51,8 @@ struct traffic {
 /* Starts a writer that puts keys under /traffic/NAME/ on the node at url. */
 void traffic_start_writer(struct traffic *traffic, const char *url, const char *name);
 /*
- * Starts a reader that requests the keys whose writes were acknowledged to `writer`. The writer
- * must outlive the reader.
+ * Starts a reader that requests the keys that `writer` has successfully written. The writer must
+ * outlive the reader.
  */
 void traffic_start_reader(struct traffic *traffic, const char *url, struct traffic *writer);
 

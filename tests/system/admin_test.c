@@ -166,8 +166,8 @@ Test(admin, excess_clients_are_rejected_immediately)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     for (int i = 0; i < 10; i++) {
         /*
-         * Run this check repeatedly to cover a race: the node can reject the connection before or
-         * after metastorectl sends its command.
+         * Run this check repeatedly to cover both orders of a race. The node can reject the
+         * connection either before or after metastorectl sends its command.
          */
         cr_assert_eq(ctl("status", NULL, NULL), 1, "%s", out);
         cr_assert_str_eq(out, "error: too many admin clients\n");
@@ -287,16 +287,17 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
     static const char *const lines[] = {
         /* Rejected because the last voter cannot be removed. */
         "member remove 1",
-        "member remove 7",                           /* Unknown member. */
-        "member promote 7",                          /* Unknown member. */
-        "member update 7 http://127.0.0.1:7",        /* Unknown member. */
-        "member add 1 http://127.0.0.1:7",           /* The ID is in use. */
-        "member add 2 http://127.0.0.1:9021",        /* The URL is in use. */
-        "member add 2 http://127.0.0.1:0",           /* Invalid port. */
-        "member add 2 http://192.0.2.1:7 --learner", /* A remote host requires a cluster key. */
-        "member add 0 http://127.0.0.1:7",           /* Invalid ID. */
-        "member add http://127.0.0.1:7 2",           /* Arguments in the wrong order. */
-        "leader transfer 7",                         /* Unknown member. */
+        "member remove 7",                    /* Unknown member. */
+        "member promote 7",                   /* Unknown member. */
+        "member update 7 http://127.0.0.1:7", /* Unknown member. */
+        "member add 1 http://127.0.0.1:7",    /* The ID is in use. */
+        "member add 2 http://127.0.0.1:9021", /* The URL is in use. */
+        "member add 2 http://127.0.0.1:0",    /* Invalid port. */
+        /* Rejected because a member on another host requires a cluster key. */
+        "member add 2 http://192.0.2.1:7 --learner",
+        "member add 0 http://127.0.0.1:7", /* Invalid ID. */
+        "member add http://127.0.0.1:7 2", /* Arguments in the wrong order. */
+        "leader transfer 7",               /* Unknown member. */
         "member",
         "member add 2",
         "leader transfer 1 2",
@@ -320,8 +321,8 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
 Test(admin, learner_can_be_added_updated_and_removed)
 {
     /*
-     * Use a free peer port. A node can add members only if it has bound its peer port, and another
-     * test's node may be using the default port.
+     * Use a free peer port, because another test's node might be using the default port. A node
+     * that cannot bind its peer port cannot add members.
      */
     char url[64];
 

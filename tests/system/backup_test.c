@@ -16,7 +16,8 @@ SYSTEM_SUITE(backup);
 enum {
     NODES = 3,
     /*
-     * Number of write pairs (see struct pairs) that must be acknowledged before the backup starts.
+     * The backup starts once the background writer has updated its pair of keys this many times
+     * (see struct pairs).
      */
     PAIRS_BEFORE = 50
 };
@@ -205,7 +206,10 @@ static uint64_t revision_after_restore(const char *value)
     ASSERT_STATUS(http_put(writer, "/k", value, &response), 204);
     revision = http_revision(&response);
     http_client_destroy(writer);
-    /* Replace the backup, so that the next restore starts from a restored store. */
+    /*
+     * Replace the backup file, so that the next restore uses a backup of a store that was itself
+     * restored.
+     */
     cr_assert_eq(unlink(backup_path), 0);
     cr_assert_eq(back_up(&restored), 0, "%s", out);
     node_finish(&restored);
@@ -255,7 +259,7 @@ Test(backup, revisions_are_never_reused)
     node_finish(&node);
 }
 
-/* Without metastorectl, the node writes the backup file itself. */
+/* If the admin client is not metastorectl, the node writes the backup file itself. */
 Test(backup, backup_works_without_metastorectl)
 {
     char line[FILES_PATH_BYTES + 32];
@@ -355,7 +359,7 @@ Test(backup, a_cluster_is_restored_as_a_new_one)
     pairs_start(&pairs, cluster.nodes[leader].node.url);
     pairs_wait(&pairs, PAIRS_BEFORE);
     before = atomic_load(&pairs.acked);
-    /* Back up a follower, which may lag behind the acknowledged writes. */
+    /* Back up a follower, which might not have applied all acknowledged writes yet. */
     cr_assert_eq(back_up(&cluster.nodes[(leader + 1) % NODES].node), 0, "%s", out);
     after = atomic_load(&pairs.acked);
     pairs_stop(&pairs);
@@ -484,8 +488,8 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
         int status;
 
         /*
-         * Write new data so that a new snapshot is needed. In some rounds, stop storaged first, so
-         * that only the next storaged process can write that snapshot.
+         * Write new data so that the backup needs a new snapshot. In some rounds, suspend storaged
+         * first, so that only its replacement can write that snapshot.
          */
         put_numbers(1 + round);
         if (stopped) {

@@ -42,13 +42,18 @@ static inline void cluster_fixture_init(void)
 
 #define CLUSTER_SUITE(name) TestSuite(name, .init = cluster_fixture_init, .timeout = 300)
 
-/* Returns the position of the next node, wrapping around. */
+/*
+ * Returns the index of the next node in the cluster's array of nodes, wrapping around at the end.
+ */
 static inline size_t next_of(size_t position)
 {
     return (position + 1) % NODES;
 }
 
-/* Starts the nodes prepared by cluster_init() and their writers. Returns the leader's position. */
+/*
+ * Starts the nodes prepared by cluster_init(), and a background writer for each. Returns the
+ * leader's index in the array of nodes.
+ */
 static inline size_t cluster_start(void)
 {
     const struct ms_instant since = ms_clock_now();
@@ -70,7 +75,10 @@ static inline size_t cluster_start(void)
     return cluster_state_wait_leader(&cluster);
 }
 
-/* Creates and starts the cluster with the given node options. Returns the leader's position. */
+/*
+ * Creates and starts the cluster with the given node options. Returns the leader's index in the
+ * array of nodes.
+ */
 static inline size_t cluster_begin(const char *const *arguments)
 {
     cluster_init(&cluster, NODES, NODES, arguments);
@@ -109,8 +117,8 @@ static inline void wait_all_serve(void)
 }
 
 /*
- * Starts a background client that reads, on one node, the keys that are being written on another
- * node. This exposes stale reads from a deposed leader.
+ * Starts a background client that reads from one node the keys that are being written through
+ * another node. The client detects stale reads from a deposed leader.
  */
 static inline void start_reader(struct traffic *reader, size_t at)
 {
@@ -129,7 +137,7 @@ static inline void finish_reader(struct traffic *reader)
     traffic_fini(reader);
 }
 
-/* Sleeps until the given time. Use it to hold a fault for a fixed duration. */
+/* Sleeps until the given time. Use this function to make a fault last for a fixed duration. */
 static inline void wait_until(struct ms_instant until)
 {
     const struct timespec pause = {.tv_nsec = 20 * 1000 * 1000};

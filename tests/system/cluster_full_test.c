@@ -14,14 +14,17 @@ MEMBERS_SUITE(cluster_full);
 
 enum {
     VALUE_BYTES = 100000,
-    VALUES = 400 /* Together, these values need more space than the log has preallocated. */
+    /*
+     * Number of values to write. Together, they need more space than the Raft log has preallocated.
+     */
+    VALUES = 400
 };
 
 #define DISK_OPTIONS "size=160m"
 
 static char value[VALUE_BYTES + 1];
 
-/* Waits until a node's new log has preallocated its spare segments in the background. */
+/* Waits until a new node has preallocated the spare segments of its Raft log in the background. */
 static void wait_segments_preallocated(unsigned i)
 {
     const struct ms_instant since = ms_clock_now();
@@ -128,8 +131,8 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
 }
 
 /*
- * A follower whose disk is too small for the leader's snapshot recovers without intervention after
- * a delete. The follower then receives a new, smaller snapshot.
+ * A follower whose disk is too small for the leader's snapshot recovers without intervention once
+ * keys are deleted, because it then receives a new, smaller snapshot.
  */
 Test(cluster_full, follower_with_too_small_a_disk_recovers_after_a_delete)
 {
@@ -238,8 +241,8 @@ Test(cluster_full, full_cluster_rejects_writes_immediately_and_serves_reads)
     }
     ASSERT_STATUS(response.status, 507);
     /*
-     * Leadership may move to a node whose log still has a little space, so a few more writes can
-     * succeed.
+     * A few more writes can succeed, because leadership might move to a node whose Raft log still
+     * has a little space.
      */
     since = ms_clock_now();
     for (unsigned i = 1; i <= 3; i++) {

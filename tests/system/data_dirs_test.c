@@ -1,6 +1,7 @@
 /*
- * Tests for data directories that do not match the cluster's records: lost, rolled back to an older
- * copy, used by two processes, or started with an outdated member list.
+ * Tests for data directories that do not match what the cluster has recorded about them. The cases
+ * are a lost directory, a directory rolled back to an older copy, a directory used by two
+ * processes, and a start with an outdated member list.
  */
 #include "tests/free_port.h"
 #include "tests/system/members_fixture.h"
@@ -75,7 +76,10 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     finish(1, 2, 3, 0);
 }
 
-/* The process that uses the copied data directory needs its own peer port in order to start. */
+/*
+ * A second process starts with a copy of a member's data directory, and must be rejected. That
+ * process needs its own peer port in order to start.
+ */
 Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
 {
     struct peer *duplicate = &peers[4];

@@ -32,8 +32,8 @@ enum {
     DISK_BYTES = 100 * 1024 * 1024,
     ROCKSDB_DISK_BYTES = 200 * 1024 * 1024,
     /*
-     * Number of restarts without disk space. It exceeds the number of crashes that
-     * --restart-intensity allows.
+     * Number of times that storaged is restarted without disk space. This is more than the number
+     * of crashes that --restart-intensity allows.
      */
     TRIES_WITHOUT_SPACE = 7,
     REWRITTEN_DISK_BYTES = 200 * 1024 * 1024,
@@ -53,7 +53,10 @@ enum {
 #define MEMORY_LIMIT      UINT64_C(33554432)
 #define MEMORY_LIMIT_TEXT "33554432"
 
-/* Space is reclaimed at low priority, so writes can stall for a long time on a busy machine. */
+/*
+ * A long request timeout. Writes can stall for a long time on a busy machine, because disk space is
+ * reclaimed by low-priority threads.
+ */
 #define LONG_REQUEST_TIMEOUT "60000"
 
 static char value[VALUE_BYTES + 1];
@@ -240,7 +243,7 @@ Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
     node_finish(&node);
 }
 
-/* However often storaged fails to start for lack of disk space, the node must keep running. */
+/* The node must keep running no matter how often storaged fails to start for lack of disk space. */
 Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 {
     char ballast[FILES_PATH_BYTES];
@@ -254,7 +257,7 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
     fill_disk(0, ballast, sizeof(ballast));
     (void)admin_kill_worker(&node, "storaged", SIGKILL);
     while (needs_space && admin_worker(&node, "storaged").restarts < TRIES_WITHOUT_SPACE) {
-        (void)usleep(50000); /* Poll. The test's timeout bounds the wait. */
+        (void)usleep(50000); /* Poll. If the wait never ends, the test's timeout fails the test. */
     }
     ASSERT_STATUS(http_get(client, "/livez", &response), 200);
 
@@ -269,8 +272,8 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 }
 
 /*
- * A small data set never fills the disk, however often it is overwritten. The log, history and
- * snapshots are compacted in time.
+ * A small data set never fills the disk, no matter how often it is overwritten. The Raft log, the
+ * key history and old snapshots are cleaned up in time.
  */
 Test(disk_full, overwriting_one_key_never_fills_the_disk, .timeout = 200)
 {
@@ -395,8 +398,8 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * When the Raft log is stored in RocksDB, only an estimate of the log's size is available. The
- * space that the next snapshot needs is therefore an estimate too.
+ * When the Raft log is stored in RocksDB, the node can only estimate the log's size, and therefore
+ * also the space that the next snapshot needs. Deletes must still end a disk space shortage.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
@@ -440,8 +443,8 @@ Test(disk_full_by_default, rocksdb_out_of_space_does_not_stop_the_node)
     files_path(path, sizeof(path), "%s/wal/0000000000000003.wal", node.node_dir);
     while (access(path, F_OK) != 0) {
         /*
-         * Wait until the log has preallocated its spare segments. Otherwise the log would be the
-         * first component to reject writes.
+         * Wait until the Raft log has preallocated its spare segments. Otherwise the log, rather
+         * than the RocksDB flush, would be the first to run out of space.
          */
         (void)usleep(5000);
     }
@@ -503,8 +506,8 @@ Test(disk_full_by_default, a_file_size_limit_is_a_full_disk_as_well, .timeout = 
     struct node_launch launch = {.file_bytes_max = 3 * 1024 * 1024};
 
     /*
-     * The file size limit is smaller than a log segment. The node must either fail to start with an
-     * error message or serve reads. It must never crash.
+     * The file size limit is smaller than a Raft log segment. The node must never crash. It must
+     * either serve reads, or fail to start with an error message.
      */
     node_spawn(&node, &launch);
     if (node_wait_notify(&node, "READY=1", NODE_DEADLINE_MS, NULL, 0)) {
@@ -528,10 +531,7 @@ Test(disk_full_by_default, memory_limit_rejects_puts_but_allows_deletes, .timeou
     node_start(&node, "--memory-limit", MEMORY_LIMIT_TEXT, "--history", "10", NULL);
     accepted = fill();
     cr_assert_gt(accepted, 50);
-    /*
-     * Memory usage may exceed the memory limit only by the engine's reserve, which is a quarter of
-     * the limit.
-     */
+    /* The engine is allowed to exceed the memory limit by at most a quarter of the limit. */
     cr_assert_lt((uint64_t)accepted * VALUE_BYTES, MEMORY_LIMIT + MEMORY_LIMIT / 4, "%d values",
                  accepted);
     assert_filled(accepted);

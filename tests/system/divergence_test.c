@@ -25,9 +25,10 @@ CLUSTER_SUITE(divergence);
 #define LIST_ALARMS  "{\"action\":\"GET\"}"
 
 enum {
-    /* LMDB stores a value of this size in pages of its own, which later writes do not copy. */
+    /* LMDB stores a value of this size in separate pages. Later writes do not copy those pages. */
     VALUE_BYTES = 8192,
-    MAPPING_BYTES_MAX = 256 << 20, /* Larger mappings are a sanitizer's shadow memory. */
+    /* Memory mappings above this size are a sanitizer's shadow memory. */
+    MAPPING_BYTES_MAX = 256 << 20,
 };
 
 static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
@@ -89,7 +90,11 @@ static bool lists_alarm(size_t at, bool wanted)
            (strstr(response.body, "CORRUPT") != NULL) == wanted;
 }
 
-/* Waits until no member counts as a copy, so that any two members are a clear majority. */
+/*
+ * Waits until a state check has confirmed the state of every member. A member whose state came from
+ * a snapshot and is not yet confirmed cannot help to outvote another member. After this wait, any
+ * two members can outvote the third.
+ */
 static void wait_confirmed(void)
 {
     for (size_t i = 0; i < NODES; i++) {
@@ -111,7 +116,10 @@ static void put_value(void)
     }
 }
 
-/* Corrupts the byte after each marker in a part of a file. Returns the number of markers. */
+/*
+ * Overwrites the byte after each occurrence of MARKER in a part of a file. Returns the number of
+ * occurrences.
+ */
 static size_t flip_range(int fd, off_t from, size_t len_bytes, char byte)
 {
     char *bytes = malloc(len_bytes);
@@ -142,7 +150,7 @@ static void flip_in_lmdb(size_t at, char byte)
     globfree(&found);
 }
 
-/* Corrupts the value in RocksDB's memtable, where no checksum protects it. */
+/* Corrupts the test value in RocksDB's memtable, where no checksum protects it. */
 static void flip_in_memtable(size_t at)
 {
     const pid_t pid = cluster_worker(&cluster, at, "storaged");
@@ -264,7 +272,11 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
     repair_leader_and_follower(on_rocksdb);
 }
 
-/* Only the last member begins checks, when it starts, so no check sees half of the corruption. */
+/*
+ * Two members are corrupted in different ways, so no state has a majority. State checks begin only
+ * when the third member restarts with checks enabled. No check can therefore run between the two
+ * corruptions.
+ */
 Test(divergence, nothing_is_overwritten_without_a_majority)
 {
     (void)cluster_begin(passive);
@@ -284,7 +296,10 @@ Test(divergence, nothing_is_overwritten_without_a_majority)
         cr_assert_not(node_log_has(node_at(i), LOG_DETECTED));
     }
 
-    /* Once there is a majority, the next check lifts the alarm and repairs the other member. */
+    /*
+     * Undo the corruption of the first member. A majority then agrees, so the next state check
+     * clears the alarm and repairs the second member.
+     */
     flip_in_lmdb(0, 'v');
     (void)admin_kill_worker(node_at(2), "storaged", SIGKILL);
     WAIT_FOR(node_log_has(node_at(1), LOG_REPAIRED));
@@ -293,8 +308,9 @@ Test(divergence, nothing_is_overwritten_without_a_majority)
 }
 
 /*
- * Returns true once the member at position *ctx is quarantined and the others list its alarm. The
- * quarantine can begin before the member's hash, which raises the alarm, has been committed.
+ * Returns true once the member with array index *ctx is quarantined and the other members list its
+ * alarm. The alarm can appear later than the quarantine, because it is raised only when the
+ * member's state hash is committed.
  */
 static bool is_quarantined(const void *ctx)
 {
@@ -321,11 +337,14 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
     cluster_kill(&cluster, at, true);
     halt_fini(&halt);
 
-    /* The alarm of one member does not stop the others. */
+    /* One member's corruption alarm does not stop the other members from serving writes. */
     WAIT_FOR(lists_alarm(next_of(at), true));
     (void)wait_success_on_others(at, ms_clock_now());
 
-    /* Without a leader, the member cannot be repaired. */
+    /*
+     * Suspend the other two members, so that there is no leader from which the quarantined member
+     * could be repaired.
+     */
     cluster_signal_all(&cluster, next_of(at), SIGSTOP);
     cluster_signal_all(&cluster, next_of(next_of(at)), SIGSTOP);
     cluster_spawn(&cluster, at);

@@ -112,8 +112,8 @@ static void read_large_values(void)
 }
 
 /*
- * Returns a range request whose start key consists of the maximum number of tildes plus a zero
- * byte. "~~~" is "fn5+" in base64.
+ * Returns a range request whose start key is the longest allowed key, made of tildes, followed by a
+ * zero byte. "~~~" is "fn5+" in base64.
  */
 static const char *range_after_longest_key(void)
 {
@@ -180,8 +180,8 @@ static uint64_t number_of(const char *message, const char *name)
 }
 
 /*
- * Creates many watches on one stream. Checks that the first event of each watch has the revision
- * that directly follows the revision at which the watch was created.
+ * Creates many watches on one stream. Checks that a watch created at revision N receives its first
+ * event at revision N + 1.
  */
 static void check_first_events(void)
 {

@@ -1,6 +1,7 @@
 /*
- * Tests that history stays for its readers, on whichever member they are, and that a member that is
- * short of space can have it compacted. The clusters mix both engines.
+ * Tests that history is not compacted while a client on any member is still reading it. Also tests
+ * that a member that is short of space can force a compaction. The clusters use both storage
+ * engines.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -14,10 +15,11 @@ CLUSTER_SUITE(history);
 
 enum {
     VALUE_BYTES = 500000,
-    VALUES = 36, /* More than a socket buffers, and more than 16 MiB. */
-    /* Long enough for the leader to compact whatever it considers expired. */
+    /* Number of large values. Together they exceed both a socket's buffer and 16 MiB. */
+    VALUES = 36,
+    /* Time to wait for the leader to compact any history that it considers expired. */
     EXPIRY_MS = 1500,
-    /* Long enough for a follower to report a hold. */
+    /* Time to wait for a follower to tell the leader which revisions its clients still need. */
     REPORT_MS = 300
 };
 
@@ -25,7 +27,7 @@ static struct http_client *clients[NODES];
 static struct http_response response;
 static char value[VALUE_BYTES + 1];
 
-/* Starts the cluster, and returns the position of a follower. */
+/* Starts the cluster, and returns a follower's index in the array of nodes. */
 static size_t begin(const char *const *arguments, const char *const *follower_arguments)
 {
     size_t follower;
@@ -34,7 +36,10 @@ static size_t begin(const char *const *arguments, const char *const *follower_ar
     cluster_init(&cluster, NODES, NODES, arguments);
     follower = NODES - 1;
     cluster.node_arguments[follower] = follower_arguments;
-    /* The others elect a leader before the last node starts. */
+    /*
+     * Let the other nodes elect a leader before the last node starts, so that the last node becomes
+     * a follower.
+     */
     for (size_t i = 0; i < follower; i++) {
         cluster_spawn(&cluster, i);
     }
@@ -95,7 +100,10 @@ static void pause_ms(uint64_t ms)
     wait_until(ms_clock_add_ms(ms_clock_now(), ms));
 }
 
-/* Writes until the compact revision reaches `revision`. The test's timeout bounds the wait. */
+/*
+ * Keeps writing until the compact revision reaches `revision`. If that never happens, the test's
+ * timeout fails the test.
+ */
 static void wait_compacted(size_t at, uint64_t revision)
 {
     while (metric(at, "store_compact_revision") < revision) {
@@ -104,7 +112,9 @@ static void wait_compacted(size_t at, uint64_t revision)
     }
 }
 
-/* Ensures that the leader knows the follower's hold, which precedes this write on the connection.
+/*
+ * Waits until the leader knows which revisions the follower's clients still need. The follower
+ * sends that report before it forwards this function's write on the same connection.
  */
 static void wait_reported(size_t follower)
 {
@@ -134,7 +144,7 @@ static void read_until(int fd, const char *wanted)
     } while (strstr(text, wanted) == NULL);
 }
 
-/* Opens a watch with previous values on the key "/w". */
+/* Opens a watch on the key "/w" that also reports previous values. */
 static int open_watch(size_t at)
 {
     static const char body[] = "{\"create_request\":{\"key\":\"L3c=\","
@@ -215,7 +225,10 @@ Test(history, only_a_lack_of_space_on_some_member_compacts_recent_history)
     const size_t follower = begin(arguments, small);
     uint64_t first = put(0, "/w", value);
 
-    /* A retried write can add history, so the size decides when to stop. */
+    /*
+     * Stop at a given history size rather than after a fixed number of writes, because a retried
+     * write can be applied twice.
+     */
     while (metric(0, "history_bytes") < (uint64_t)VALUES * VALUE_BYTES) {
         (void)put(0, "/w", value);
     }

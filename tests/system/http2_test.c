@@ -1,6 +1,6 @@
 /*
- * Tests with hostile HTTP/2 clients. The attacking connection may fail, but no worker may restart,
- * memory must stay bounded, and other clients must be served.
+ * Tests with hostile HTTP/2 clients. The attacking connection is allowed to fail. However, all
+ * workers must keep running, memory must stay bounded, and other clients must be served.
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -18,8 +18,8 @@
 #define MEMORY_MAX_KB (100 << 10)
 
 /*
- * Additional memory that apid may use for responses that clients have not read. Streaming responses
- * may use half of this amount.
+ * Additional memory that apid is allowed to use for responses that clients have not read. Streaming
+ * responses are limited to half of this amount.
  */
 #define RESPONSES_MAX_KB (256 << 10)
 
@@ -324,7 +324,10 @@ static void put_megabyte(void)
     ASSERT_STATUS(http_put(client, "/big", value, &response), 204);
 }
 
-/* Each stream's headers are within the per-request limit, and each stream waits for its body. */
+/*
+ * Many streams send their headers but no body. Each stream's headers are within the per-request
+ * limit, but the total memory must be bounded too.
+ */
 Test(http2, header_expansion_on_all_streams_is_bounded)
 {
     static const char start[] = "\x83\x86\x01\x09localhost\x04\x02/k\x40\x01z";
@@ -362,8 +365,9 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * The node executes range reads in small steps, so it starts many of them before it produces the
- * first response. Only then can the node notice that the client is not reading responses.
+ * The node notices that a client is not reading only after it has produced a response. Range reads
+ * run in small steps, so the node has started many of them by then. Their memory must be bounded
+ * too.
  */
 Test(http2, unread_range_responses_are_bounded)
 {
@@ -401,8 +405,8 @@ Test(http2, unread_watch_events_are_bounded)
 }
 
 /*
- * Each election observer cancels its watch while the same event is still being delivered to the
- * other observers.
+ * Many clients observe an election whose leader key is deleted. Each observer cancels its watch
+ * while the delete event is still being delivered to the other observers.
  */
 Test(http2, many_observers_lose_their_leader)
 {

@@ -243,8 +243,8 @@ Test(http_limits, pipelined_responses_are_in_order)
 }
 
 /*
- * Unknown frame types are ignored (RFC 9113, section 4.1) and not logged, so a client cannot flood
- * the log.
+ * Unknown frame types are ignored (RFC 9113, section 4.1). They are not logged, so that a client
+ * cannot flood the node's log output.
  */
 Test(http_limits, unknown_http2_frames_are_not_logged)
 {

@@ -1,8 +1,8 @@
 /*
- * Interrupts a node at each step of discarding a corrupt log prefix (storaged/README.md). The node
- * first saves its state, and then writes a log record saying that the state is saved. If the node
- * is interrupted after writing that record, it must recover. If it is interrupted earlier, it must
- * fail to start without destroying any data.
+ * Interrupts a node at each step of discarding the corrupt start of its Raft log (see
+ * storaged/README.md). The node first saves its state, and then writes a log record saying that the
+ * state is saved. If the node is interrupted after writing that record, it must recover. If it is
+ * interrupted earlier, it must fail to start without destroying any data.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -32,7 +32,7 @@ enum failure {
 /* One step of the log repair. The step is complete once its record is in the new log segment. */
 struct step {
     enum wal_record_type record;
-    /* The step's snapshot or compaction record must have at least this log index. */
+    /* Minimum log index in the snapshot or compaction record that completes this repair step. */
     raft_index index;
     char path[FILES_PATH_BYTES];
 };
@@ -80,8 +80,8 @@ static const char *key_of(int number)
 }
 
 /*
- * Corrupts the entries in the middle of the log, where a binary search for terms starts. Calling
- * this function again undoes the corruption.
+ * Corrupts the entries in the middle of the Raft log, which a binary search for terms reads first.
+ * Calling this function again undoes the corruption.
  */
 static void flip_bits(void)
 {
@@ -118,8 +118,8 @@ static void fail_after(enum wal_record_type record, enum failure failure)
         cr_skip("needs ptrace");
     }
     /*
-     * Adding a second member makes raftd look up terms in the log. This command may never get a
-     * response.
+     * Adding a second member makes raftd look up terms in the log, which reveals the corruption. Do
+     * not wait for the command's response, because it might never come.
      */
     cr_assert_gt(write(admin_fd, add, strlen(add)), 0);
     halt_wait(&halt);
@@ -147,7 +147,7 @@ static void await_old_segment_gone(void)
 
     files_path(path, sizeof(path), "%s/wal/" OLD_SEGMENT, node.node_dir);
     while (files_exist(path)) {
-        (void)usleep(5000); /* Poll. The test's timeout bounds the wait. */
+        (void)usleep(5000); /* Poll. If the wait never ends, the test's timeout fails the test. */
     }
 }
 

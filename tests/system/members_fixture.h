@@ -226,7 +226,7 @@ static inline void wait_caught_up(unsigned at, unsigned with)
     }
 }
 
-/* Waits until a node's log contains text. */
+/* Waits until a node's log output contains `text`. */
 static inline void wait_log(unsigned at, const char *text)
 {
     struct ms_instant since = ms_clock_now();

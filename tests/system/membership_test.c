@@ -190,9 +190,8 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * A single node must stay available after a second member is added, because a member that is added
- * with a wrong URL might never connect. Once the second member starts, it announces its real
- * address.
+ * A single node must stay available after a second member is added, because the new member might
+ * have a wrong URL and never connect. Once the second member starts, it announces its real address.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {
@@ -211,8 +210,8 @@ Test(membership, single_node_stays_available_until_the_second_joins)
 }
 
 /*
- * A learner can serve as a live backup of a single node, as the README recommends. Either node may
- * restart.
+ * A learner can serve as a live backup of a single node, as the README recommends. This must keep
+ * working if either node restarts.
  */
 Test(membership, learner_of_a_single_node_gets_all_and_catches_up_again)
 {
@@ -280,8 +279,8 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
 /* ---- members with different limits ---- */
 
 /*
- * A member must replicate any entry that another member accepted, even an entry that exceeds its
- * own request size limit.
+ * A member must replicate any entry that another member accepted, even if the entry exceeds the
+ * replicating member's request size limit.
  */
 Test(membership, members_follow_one_that_accepts_larger_requests)
 {
@@ -487,8 +486,8 @@ Test(membership, member_moves_to_another_url)
 }
 
 /*
- * Every peer URL in the stored membership is outdated, and the membership cannot be updated without
- * a quorum.
+ * All members restart at new addresses. They must find each other, although every stored peer URL
+ * is outdated and cannot be updated without a quorum.
  */
 Test(membership, members_that_have_all_moved_find_each_other)
 {

@@ -11,7 +11,11 @@
 enum {
     CUT_MS = 5000,
     SLEEPS = 3,
-    SLEEP_MS = 2500, /* Longer than both an election and the supervisor's liveness deadline. */
+    /*
+     * Duration of a suspension. It is longer than an election, and longer than the supervisor waits
+     * for an unresponsive worker.
+     */
+    SLEEP_MS = 2500,
     /*
      * Time limit for a partitioned leader to step down. The leader checks its quorum once per
      * election timeout, and the second check after the partition fails.

@@ -79,8 +79,8 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 }
 
 /*
- * Only the first startup after a shutdown can use the checkpoint that the shutdown wrote. For any
- * later startup, the checkpoint would lack the writes made in between.
+ * The checkpoint that a shutdown writes is valid only for the next startup. At any later startup,
+ * it would lack the writes made since then.
  */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
@@ -168,7 +168,7 @@ Test(recovery, history_is_compacted_automatically)
     const char *line = NULL;
 
     node_start(&node, "--history", "100", "--history-retention", "0", NULL);
-    while (line == NULL) { /* The test's timeout bounds the loop. */
+    while (line == NULL) { /* If this loop never ends, the test's timeout fails the test. */
         put_numbers(0, 50);
         ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
         line = strstr(response.body, "\nmetastore_store_compact_revision ");
@@ -183,7 +183,7 @@ Test(recovery, history_is_compacted_automatically)
 
 /* ---- removed memory engine files ---- */
 
-/* Runs a shell command in the memory directory. */
+/* Runs a shell command in the node's --memory-dir. */
 static void in_memory_dir(const char *line)
 {
     char text[512];
@@ -195,9 +195,9 @@ static void in_memory_dir(const char *line)
 }
 
 /*
- * systemd-logind deletes a user's files in /dev/shm at logout. No matter which files are removed or
- * which process notices first, the node must keep its data, and a new apid must be able to read
- * that data.
+ * Removes files from --memory-dir, as systemd-logind does with a user's files in /dev/shm at
+ * logout. The node must keep its data, no matter which files are removed or which process notices
+ * first. A new apid must be able to read that data.
  */
 static void expect_rebuild(const char *removal, const char *victim)
 {
@@ -326,7 +326,10 @@ Test(recovery_by_default, torn_last_record_is_truncated, .timeout = 300)
         cr_assert_eq(truncate(path, cut), 0);
         node_start(&node, NULL);
         reconnect();
-        assert_numbers(0, 9); /* The truncation may have destroyed the tenth write. */
+        /*
+         * Check only the first nine writes, because the truncation might have destroyed the tenth.
+         */
+        assert_numbers(0, 9);
         put_numbers(20, 22);
         node_kill_all(&node);
         node_start(&node, NULL);
@@ -438,9 +441,7 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
     char names[NAMES_MAX][256];
     const char *arguments[] = {"--memory-dir", node.memory_dir, NULL};
 
-    /*
-     * Another node uses the same memory directory, is killed, and has its data directory deleted.
-     */
+    /* Start another node with the same --memory-dir, kill it, and delete its data directory. */
     node_init(&other);
     node_spawn(&other, &(struct node_launch){.arguments = arguments});
     node_wait_ready(&other);
@@ -524,9 +525,9 @@ static long last_replayed(void)
 }
 
 /*
- * Simulates a power failure and takes a file lease (see fcntl(2)) on a file that storaged opens
- * before it replays the log. The next storaged blocks while opening that file until the returned
- * descriptor is closed.
+ * Simulates a power failure, and arranges for the next storaged to block before it replays the log.
+ * To do so, takes a file lease (see fcntl(2)) on a file that storaged opens first. Closing the
+ * returned descriptor unblocks storaged.
  */
 static int cut_power_and_hold_storaged(void)
 {
@@ -539,7 +540,7 @@ static int cut_power_and_hold_storaged(void)
         files_path(path, sizeof(path), "%s/raft-rocksdb/LOCK", node.node_dir);
     } else {
         files_path(path, sizeof(path), "%s/%s/owner", node.memory_dir, names[0]);
-        /* Make the files in the memory directory appear to be from an earlier boot. */
+        /* Make the files in --memory-dir appear to be from an earlier boot. */
         cr_assert_eq(truncate(path, 0), 0);
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);

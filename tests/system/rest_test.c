@@ -78,7 +78,7 @@ Test(rest, values_are_any_bytes)
     node_finish(&node);
 }
 
-/* The key is the percent-decoded path. It may contain any byte and is not normalized. */
+/* The key is the percent-decoded path. It can contain any byte and is not normalized. */
 Test(rest, keys_are_any_bytes)
 {
     static const char *const paths[] = {
@@ -388,8 +388,8 @@ Test(rest, wrong_list_parameters_are_rejected)
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
         /*
-         * For two kinds of query, 200 is acceptable too: the server is allowed to accept a
-         * duplicate "prefix" and to clamp a limit that is too large.
+         * Status 200 is acceptable for two of the queries. The server is allowed to accept a
+         * duplicate "prefix" parameter, and to reduce a limit that is too large.
          */
         if (http_get(client, path, &response) != 200) {
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);
@@ -487,7 +487,7 @@ Test(rest, key_with_ttl_expires_unless_overwritten)
     ASSERT_STATUS(http_put(client, "/kept?ttl=1&lease=7", "4", &response), 400);
     while (http_get(client, "/gone", &response) != 404) {
         ASSERT_STATUS(response.status, 200);
-        (void)usleep(50000); /* Poll. The suite's timeout bounds the wait. */
+        (void)usleep(50000); /* Poll. If the wait never ends, the suite's timeout fails the test. */
     }
     ASSERT_STATUS(http_get(client, "/kept", &response), 200);
     assert_body("3");

@@ -98,7 +98,10 @@ Test(restore, non_empty_directory_is_not_overwritten)
     node_finish(&node);
 }
 
-/* When run as root, restore takes the node's user from the owner of the parent directory. */
+/*
+ * When `metastorectl restore` runs as root, it gives the restored files to the owner of the parent
+ * directory.
+ */
 Test(restore, files_restored_by_root_belong_to_the_directory_owner)
 {
     char data_dir[FILES_PATH_BYTES];
@@ -186,7 +189,7 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
     const char *argv[] = {node_ctl(), "restore", backup_path, "--data-dir", data_dir, NULL};
     uint64_t random = test_seed("restore");
     static const int signals[] = {SIGINT, SIGTERM, SIGKILL};
-    bool left = false; /* A killed restore may have left temporary files. */
+    bool left = false; /* True if a killed restore might have left temporary files. */
 
     name_backup();
     files_path(data_dir, sizeof(data_dir), "%s/restored", node.dir);
@@ -204,7 +207,9 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
         (void)kill(pid, signals[round % 3]);
         status = wait_for(pid);
         if (files_exist(node_dir)) {
-            /* The restore finished, although it may have been killed before reporting success. */
+            /*
+             * The restore finished, although it might have been killed before it reported success.
+             */
             cr_assert_neq(status, 1, "the restore failed but created the node directory");
             cr_assert_eq(RUN(node_ctl(), "check", data_dir), 0, "%s", out);
             cr_assert(files_remove_tree(data_dir));
@@ -249,8 +254,8 @@ static void find_snapshot(char path[FILES_PATH_BYTES])
 }
 
 /*
- * No writes follow the snapshot, so the backup would be a copy of the corrupt snapshot file if the
- * node did not verify that file.
+ * The node's snapshot is corrupt, and there are no newer writes. If the node did not verify the
+ * snapshot file, the backup would be a copy of that corrupt file.
  */
 Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
 {

@@ -153,8 +153,8 @@ Test(rocksdb, data_of_another_backend_is_rejected)
 }
 
 /*
- * A RocksDB flush is enough to allow log compaction. No snapshot is written, and no snapshot is
- * needed to recover from a power failure.
+ * Once RocksDB has flushed the state, the Raft log can be compacted. No snapshot is written, and
+ * none is needed to recover from a power failure.
  */
 Test(rocksdb, log_is_compacted_after_flushes)
 {
@@ -353,7 +353,10 @@ Test(rocksdb, reload_applies_dynamic_options)
     cr_assert_eq(node_command(command, out, sizeof(out)), 0, "%s", out);
     cr_assert_not_null(strstr(out, "rocksdb-bloom-bits, rocksdb-background-jobs"), "%s", out);
     cr_assert_null(strstr(out, "rocksdb-cache"), "%s", out);
-    /* The smaller write buffers fill up quickly and are flushed in the background. */
+    /*
+     * The reload has made the write buffers smaller, so they fill up quickly and are flushed in the
+     * background.
+     */
     for (int i = 1; i < 1000 && metric("metastore_rocksdb_sst_bytes") == 0; i++) {
         put_numbers(i * 10, i * 10 + 10);
     }

@@ -21,7 +21,7 @@ enum {
 
 CLUSTER_SUITE(stall);
 
-/* Prevents the supervisor from replacing unresponsive workers. */
+/* Arguments that prevent the supervisor from replacing unresponsive workers. */
 static const char *const no_liveness_kill[] = {"--liveness-deadline", "600000", NULL};
 static const char *const with_lease[] = {"--read-mode", "lease", NULL};
 static const char *const no_liveness_kill_with_lease[] = {"--liveness-deadline", "600000",
@@ -34,7 +34,7 @@ static uint64_t stall_ms(void)
 
 /*
  * Asserts that another node becomes the leader within TAKE_OVER_MS after the time `since`. Returns
- * the new leader's position.
+ * the new leader's index in the array of nodes.
  */
 static size_t expect_take_over(size_t old_leader, struct ms_instant since)
 {
@@ -68,7 +68,7 @@ Test(stall, leader_with_stalled_storaged_is_replaced_and_acknowledges_nothing)
     cluster_end();
 }
 
-/* Transfers leadership to the node at position. */
+/* Transfers leadership to the node with array index `position`. */
 static void make_leader(size_t position)
 {
     char command[64];
@@ -81,9 +81,9 @@ static void make_leader(size_t position)
 }
 
 /*
- * Waits until the supervisor has marked a new node's data directory as in use. Writing that mark is
- * the supervisor's last disk write. If the disk were frozen earlier, that write would block the
- * supervisor.
+ * Waits until the supervisor has marked a new node's data directory as in use. The supervisor
+ * writes nothing to disk after that. If the test froze the disk earlier, writing the mark would
+ * block the supervisor.
  */
 static void wait_marked_in_use(const struct node *node)
 {
@@ -159,9 +159,9 @@ static double read_index_count(size_t at)
 }
 
 /*
- * Waits until reads succeed for a while without ReadIndex requests. A leader lease starts only
- * after a quorum has confirmed the leader. Each membership change during bootstrap also interrupts
- * the lease briefly.
+ * Waits until the leader serves reads from its lease, which means that reads succeed for a while
+ * without ReadIndex requests. The lease starts only after a quorum has confirmed the leader, and
+ * each membership change during bootstrap interrupts the lease briefly.
  */
 static void wait_lease(struct traffic *reader, size_t leader)
 {

@@ -162,8 +162,8 @@ Test(start, file_in_place_of_log_dir_exits_1)
 }
 
 /*
- * If the test runs as root, it uses a directory under /proc, because file permissions do not stop
- * root from writing.
+ * File permissions do not stop root from writing, so the test uses a directory under /proc if it
+ * runs as root.
  */
 Test(start, read_only_data_dir_exits_1)
 {

@@ -112,8 +112,8 @@ Test(supervise, crash_loop_stops_the_node_with_status_3)
 }
 
 /*
- * Scripts pass the pid shown in the status to kill(). With pid 0, a script would kill its own
- * process group.
+ * The status must never show pid 0 for a worker. A script that passed that pid to kill() would kill
+ * its own process group.
  */
 Test(supervise, a_worker_that_waits_for_its_restart_is_not_shown_with_pid_0)
 {
@@ -135,7 +135,7 @@ Test(supervise, a_worker_that_waits_for_its_restart_is_not_shown_with_pid_0)
     node_finish(&node);
 }
 
-/* After storaged crashes, its state in memory may be corrupt, so it is rebuilt. */
+/* After storaged crashes, its state in memory might be corrupt, so the state is rebuilt. */
 Test(supervise_by_default, after_a_crash_of_storaged_the_memory_is_rebuilt)
 {
     node_start(&node, NULL);
@@ -166,7 +166,10 @@ Test(supervise_by_default, reads_go_on_while_storaged_is_stopped_or_dead)
         pid_t pid = admin_kill_worker(&node, "storaged", SIGSTOP);
         int reads = 0;
 
-        /* No read may fail or block for long while storaged is stopped or being replaced. */
+        /*
+         * Every read must succeed without a long delay while storaged is suspended or being
+         * replaced.
+         */
         while (!node_wait_gone(pid, 0)) {
             const struct ms_instant sent_at = ms_clock_now();
 
@@ -262,8 +265,8 @@ Test(supervise, the_processes_have_their_names)
 }
 
 /*
- * Stops the node while clients are active. Returns false if the clients were too slow to count as
- * active, which makes the run inconclusive.
+ * Stops the node while clients are active. Returns false if the clients were so slow that the node
+ * considered them idle. Such a run is inconclusive.
  */
 static bool stop_among_busy_clients(void)
 {
@@ -305,9 +308,9 @@ static bool stop_among_busy_clients(void)
 }
 
 /*
- * Shutdown lets open connections finish their requests. A recently active client gets "Connection:
- * close" in its next response, because closing the connection without notice would often race with
- * a request in flight.
+ * During shutdown, open connections can finish their requests. A recently active client gets
+ * "Connection: close" in its next response. If the node closed the connection without notice, a
+ * request that is already in flight would often fail.
  */
 Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {
@@ -331,7 +334,11 @@ Test(supervise, second_signal_forces_shutdown)
     (void)admin_kill_worker(&node, "storaged", SIGSTOP);
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, NULL, 0));
-    (void)poll(NULL, 0, 600); /* An earlier signal would count as a duplicate. */
+    /*
+     * Wait before the second signal, because the supervisor ignores a stop signal that arrives
+     * within 500 ms of the first.
+     */
+    (void)poll(NULL, 0, 600);
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert_eq(node_wait_exit(&node, 5000), 0);
     node_finish(&node);

@@ -76,9 +76,10 @@ static void put_at(size_t position, const char *key)
 }
 
 /*
- * After permanent quorum loss, acknowledged writes are in a surviving member's log but are not
- * known to be committed. A restore from its data directory or from its local backup must include
- * them. Given several data directories, restore picks the most up-to-date one.
+ * After permanent quorum loss, a surviving member's log can hold acknowledged writes that the
+ * member does not know to be committed. A restore from its data directory or from its local backup
+ * must include those writes. Given several data directories, the restore picks the most up-to-date
+ * one.
  */
 Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
 {
@@ -136,8 +137,8 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /*
- * Each round restores the data of the previous round. From the second round on, the Raft log
- * therefore begins with the entry that a restore adds to make the revision jump ahead.
+ * Each round restores the data of the previous round. A restore adds a log entry that makes the
+ * revision jump ahead, so the later rounds replay a log that begins with such an entry.
  */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
@@ -172,7 +173,10 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
     node_finish(&node);
 }
 
-/* Replayed writes get new revisions, and their lease attachments must follow. */
+/*
+ * A restore gives new revisions to the writes that it replays from the log. Their keys must stay
+ * attached to their leases.
+ */
 Test(survivor, lease_of_a_replayed_key_can_be_revoked)
 {
     char survivor[FILES_PATH_BYTES];
@@ -199,8 +203,8 @@ static char survivor_dir[FILES_PATH_BYTES];
 static char large_value[LARGE_VALUE_BYTES + 1];
 
 /*
- * Creates the directory of a surviving member, with a log that is larger than the space that an
- * engine initially reserves. Leaves the node's own data directory empty.
+ * Creates the data directory of a surviving member. Its Raft log is larger than the space that a
+ * storage engine initially reserves. Leaves the test node's own data directory empty.
  */
 static void leave_large_survivor(void)
 {
@@ -291,7 +295,7 @@ static bool is_at_stage(const void *ctx)
 
 static void kill_restore_at(const struct stage *stage)
 {
-    /* The shell stops itself until the tracer has attached. */
+    /* The shell suspends itself, so that the ptrace tracer can attach before the restore starts. */
     const char *const argv[] = {"/bin/sh",    "-c",          "kill -STOP $$; exec \"$0\" \"$@\"",
                                 node_ctl(),   "restore",     survivor_dir,
                                 "--data-dir", node.data_dir, NULL};

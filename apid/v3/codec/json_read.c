@@ -76,9 +76,9 @@ static int scan_string(struct reader *reader, struct ms_json_string *out)
 }
 
 /*
- * Consumes a JSON string and returns its decoded contents. A string with escapes is decoded into a
- * writable buffer in the arena. If the `copy` argument is not NULL, *copy receives that buffer, or
- * NULL if the string has no escapes.
+ * Consumes a JSON string and sets *out to its decoded contents. A string with escapes is decoded
+ * into a writable buffer in the arena. The optional output *copy receives that buffer, or NULL if
+ * the string has no escapes.
  */
 static int read_string(struct reader *reader, struct v3_span *out, uint8_t **copy)
 {

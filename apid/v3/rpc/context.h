@@ -18,7 +18,10 @@
 struct rpc_frame;
 struct ticket_table;
 
-/* Number of recently granted locks that are remembered; see apid/v3/services/ticket.h. */
+/*
+ * Number of slots in the table that remembers recently granted locks; see
+ * apid/v3/services/ticket.h.
+ */
 #define V3_GRANTED_SLOTS 1024
 
 struct v3 {
@@ -28,19 +31,25 @@ struct v3 {
     const struct ms_status_page *status_page;
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;
-    size_t request_max;      /* Maximum size of a request in its protobuf encoding. */
-    size_t txn_ops_max;      /* --max-txn-ops */
-    size_t decompressed_max; /* Limit on decompressed_bytes. */
+    size_t request_max; /* Maximum size of a request in its protobuf encoding. */
+    size_t txn_ops_max; /* --max-txn-ops */
+    /* Limit on the total decompressed size of the requests in progress (decompressed_bytes). */
+    size_t decompressed_max;
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
     struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */
     struct ms_queue streams;    /* All long-lived calls; see streams.h. */
-    enum ms_outage outage;      /* The outage that was last applied to the long-lived calls. */
-    bool has_leader;            /* Whether there was a leader at the last check. */
-    struct ms_instant poll_at;  /* Time of the next check for leader changes and deadlines. */
-    struct ms_instant keepalive_at; /* Time at which proxied JSON streams next get a space. */
-    /* Lower bound on the deadlines of all long-lived calls, or 0 if none has one. */
+    /* The outage, if any, as of the last check of the long-lived calls. */
+    enum ms_outage outage;
+    bool has_leader;           /* Whether there was a leader at the last check. */
+    struct ms_instant poll_at; /* Time of the next check for leader changes and deadlines. */
+    /*
+     * Next time at which a space character is sent on proxied JSON streams, to keep the proxy from
+     * closing them.
+     */
+    struct ms_instant keepalive_at;
+    /* No long-lived call has a deadline before this time. 0 if no such call has a deadline. */
     struct ms_instant earliest_deadline;
     size_t renewals; /* Number of lease renewals in progress. */
     /* True once apid has started shutting down. Long-lived calls are then ended. */
@@ -53,12 +62,22 @@ struct v3 {
     /* Calls that wait for a later event loop iteration to decompress a request. */
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;
-    size_t decompressed_bytes;         /* Total decompressed size of the requests in progress. */
-    struct ms_queue abandoned_tickets; /* Tickets of ended Lock and Campaign calls. */
+    size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
+    /*
+     * Tickets whose Lock or Campaign call has ended. A ticket represents the call's key in a wait
+     * queue, and that key might still have to be deleted.
+     */
+    struct ms_queue abandoned_tickets;
     size_t abandoned_count;
-    struct ms_instant withdraw_at;     /* Time of the next attempt to withdraw those tickets. */
+    /*
+     * Time of the next attempt to delete the keys that ended Lock and Campaign calls left behind.
+     */
+    struct ms_instant withdraw_at;
     struct ticket_table *ticket_table; /* NULL until tickets_open_table() is called. */
-    /* Mod revisions of the keys with which locks were granted, indexed by a hash of the key. */
+    /*
+     * For each recently granted lock, the mod revision of the lock's key at the time of the grant.
+     * Indexed by a hash of the key.
+     */
     uint64_t granted[V3_GRANTED_SLOTS];
 };
 

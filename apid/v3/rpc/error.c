@@ -84,7 +84,8 @@ enum v3_error v3_error_of_store(enum store_status status)
     case STORE_LAGGING_NO_SPACE:
     case STORE_HALTED:
     case STORE_CLOSED:
-        return V3_ERROR_STOPPED; /* This error makes clients retry on another member. */
+        /* etcd clients respond to this error by retrying on another member. */
+        return V3_ERROR_STOPPED;
     case STORE_READ_TIMEOUT:
     case STORE_TIMEOUT:
     case STORE_RAFTD_REPLACED:

@@ -32,12 +32,17 @@
  */
 #define ITERATION_BATCHES_MAX 16
 
-/* Arena space for one operation and one compare of a transaction, decoded and converted. */
+/*
+ * Arena space that a transaction needs per operation. It covers one operation and one compare, both
+ * as decoded messages and as store structs.
+ */
 #define TXN_OP_ARENA_BYTES ((size_t)1 << 10)
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
-/* Returns the additional arena space for a transaction if --max-txn-ops was raised. */
+/*
+ * Returns the extra arena space that a transaction needs when --max-txn-ops is above its default.
+ */
 static size_t txn_arena_bytes(const struct rpc *rpc)
 {
     return rpc->reply.call->id == V3_CALL_TXN && rpc->v3->txn_ops_max > MS_TXN_OPS_DEFAULT
@@ -46,8 +51,8 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if a learner may serve this request. As in etcd, a learner rejects most requests, so
- * that clients use another member.
+ * Returns true if a learner is allowed to serve this request. As in etcd, a learner rejects most
+ * requests, so that clients use another member.
  */
 static bool learner_serves(const struct rpc *rpc)
 {
@@ -186,8 +191,8 @@ static bool process_next_request(struct rpc *rpc)
 }
 
 /*
- * Called when an RPC has no request ready to process. If no more requests can arrive and
- * rpc->stays_open is false, ends the RPC.
+ * Called when an RPC has no request ready to process. Ends the RPC if the client has finished
+ * sending, unless rpc->stays_open is true.
  */
 static void wait_or_finish(struct rpc *rpc)
 {
@@ -222,7 +227,7 @@ void rpc_process_requests(struct rpc *rpc)
 
     if (rpc_frame_of(rpc) != NULL) {
         /*
-         * This call is recursive: the outer invocation of this function is already processing the
+         * This function was called recursively. The outer invocation is already processing the
          * RPC's requests.
          */
         return;
@@ -353,8 +358,8 @@ static void on_gone(void *memory)
 }
 
 /*
- * Handles the HTTP layer's on_sent callback. More output may have been queued since the callback
- * was scheduled, so this function checks that all output has been sent.
+ * Handles the HTTP layer's on_sent callback. Checks again that all output has been sent, because
+ * more output might have been queued since the callback was scheduled.
  */
 static void on_sent(void *memory)
 {
@@ -406,7 +411,10 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
                                                  : HTTP_SHARE_WAITING)) {
             rpc_reject(rpc, V3_ERROR_STREAMS);
         } else if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
-            /* Reject the stream now, because its first request may never arrive. */
+            /*
+             * Reject the stream now instead of waiting for its first request, which might never
+             * arrive.
+             */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else if (!streams_end_for_outage(rpc)) {
             (void)on_body(rpc, body.data, body.len_bytes, !input->is_partial);

@@ -217,7 +217,10 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
     rpc->read_request.scan_deadline = rpc->scan_deadline;
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
     if (request->leases != NULL && rpc->scan_deadline.ns != 0) {
-        /* A long list takes many queries. The request timeout then applies to each of them. */
+        /*
+         * Listing many leases or keys takes several queries. Give each query a full request
+         * timeout, but do not go past the client's deadline.
+         */
         const struct ms_instant due = ms_clock_add_ms(ms_clock_now(), rpc->timeout_ms);
 
         rpc->read_request.call.deadline = due.ns < rpc->scan_deadline.ns ? due : rpc->scan_deadline;
@@ -227,7 +230,10 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
 
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
 {
-    /* The option does not apply to the transactions that other services build. */
+    /*
+     * --max-txn-ops applies only to Txn requests, not to the transactions that other services build
+     * internally.
+     */
     const enum ms_result_code code = ms_op_check_with_limit(
         &rpc->op, rpc->reply.call->id == V3_CALL_TXN ? rpc->v3->txn_ops_max : MS_TXN_OPS_DEFAULT);
 

@@ -45,7 +45,10 @@ struct rpc {
      */
     uint32_t tolerated_code;
     void *state; /* Private state of the service. */
-    /* The following callbacks are optional. All except on_request_end are for long-lived calls. */
+    /*
+     * The following callbacks are optional. on_request_end applies to any RPC, and the others apply
+     * only to long-lived RPCs.
+     */
     /* Called when the cluster gains or loses its leader, and when an outage begins or ends. */
     void (*on_health_change)(struct rpc *rpc);
     /* Called when all output has been sent and no store call is pending. */
@@ -55,16 +58,18 @@ struct rpc {
     void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
     bool stays_open; /* If true, the stream stays open after the client's last request. */
     /*
-     * True if the service is waiting for a store call that it started directly. Such a store call
-     * is not recorded in pending_call.
+     * True while the service waits for a store call that it started without the rpc_*() functions.
+     * Such a store call is not recorded in pending_call.
      */
     bool awaits_store;
     struct v3_response_header header;
     /* Start of the request timeout. Store calls time out timeout_ms after this time. */
     struct ms_instant started;
     uint64_t timeout_ms;
-    /* The client's deadline if it exceeds the node's request timeout, or 0. Scans may run until
-     * then. */
+    /*
+     * Deadline for range scans: the client's deadline, if that is later than the node's request
+     * timeout allows. Otherwise 0.
+     */
     struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
     rpc_handler *handler;    /* NULL if the method is known but not implemented. */
@@ -75,8 +80,8 @@ struct rpc {
      */
     uint8_t *inbox;
     /*
-     * Owned buffer that holds the current request, if that request is not in the `inbox` buffer.
-     * The buffer is either a former `inbox` buffer or a decompressed message.
+     * Owned buffer that holds the current request when that request is outside the `inbox` buffer.
+     * It is either a former `inbox` buffer or a decompressed message.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
@@ -134,7 +139,10 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 /* Executes the lease query in rpc->lease_read. */
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
 
-/* Asks the leader for the remaining time of the lease that a lease query has returned. */
+/*
+ * Asks the leader for the remaining time of a lease. The lease information must come from an
+ * earlier rpc_read_leases().
+ */
 void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_next *next);
 
 /*
@@ -161,9 +169,9 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
 void rpc_send(struct rpc *rpc, const void *response);
 
 /*
- * Returns true if the client sent the metadata `hasleader: true`. When the member has no leader,
- * for example during a partition, such a client wants an error instead of waiting or continuing to
- * stream. requests.c and streams.c send that error, so services do not have to.
+ * Returns true if the client sent the metadata `hasleader: true`. Such a client wants its call to
+ * fail when the member has no leader, for example during a partition. requests.c and streams.c send
+ * that error, so services do not have to.
  */
 bool rpc_requires_leader(const struct rpc *rpc);
 
@@ -184,8 +192,8 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision);
 /* ---- for requests.c only ---- */
 
 /*
- * Records that rpc_process_requests() is running for an RPC. The struct is on that function's
- * stack. The function uses the struct to avoid recursion and to detect that the RPC has ended.
+ * Records that rpc_process_requests() is running for an RPC. That function keeps this struct on its
+ * stack, and uses it to avoid recursion and to detect that the RPC has ended.
  */
 struct rpc_frame {
     struct rpc *rpc; /* The RPC being processed. Set to NULL when the RPC ends. */

@@ -2,13 +2,21 @@
 
 #include <stdio.h>
 
-/* The status page is polled, because apid is not notified of leader changes. */
+/*
+ * Interval for polling raftd's status page. Polling is needed because apid is not notified of
+ * leader changes.
+ */
 #define POLL_INTERVAL_MS 100
 
-/* Interval between the spaces that keep a reverse proxy from ending an idle JSON stream. */
+/*
+ * Interval at which a space character is sent on a JSON stream, so that a reverse proxy does not
+ * close the stream as idle.
+ */
 #define KEEPALIVE_INTERVAL_MS 15000
 
-/* Returns true if the call would deliver stale data, or wait in vain, during the outage. */
+/*
+ * Returns true if the outage would make the RPC deliver stale data or wait without making progress.
+ */
 static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
 {
     if (outage == MS_OUTAGE_NO_LEADER && rpc_requires_leader(rpc)) {
@@ -16,7 +24,11 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     }
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
-        return ms_outage_is_local(outage); /* As in etcd, a watch waits for a partition to end. */
+        /*
+         * Only a fault of this member ends a watch. As in etcd, a watch stays open while there is
+         * no leader, for example during a partition.
+         */
+        return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:
     case V3_CALL_LOCK:
     case V3_CALL_CAMPAIGN:
@@ -35,7 +47,7 @@ bool streams_end_for_outage(struct rpc *rpc)
     if (!is_affected(rpc, outage)) {
         return false;
     }
-    /* For MS_OUTAGE_NO_LEADER, this is the text that etcd's clients compare. */
+    /* For MS_OUTAGE_NO_LEADER, this produces the exact error text that etcd clients check for. */
     (void)snprintf(text, sizeof(text), "etcdserver: %s", ms_outage_text(outage));
     rpc_end(rpc, V3_UNAVAILABLE, text);
     return true;
@@ -81,8 +93,9 @@ static void end_if_expired(struct rpc *rpc)
 }
 
 /*
- * Sends a space, which JSON allows before the next message. Clients that parse each HTTP chunk as a
- * message would fail on it, but those do not work behind a proxy anyway.
+ * Sends a space character to keep a proxy from closing the stream. JSON allows whitespace between
+ * messages. The space would break a client that parses each HTTP chunk as one message, but such
+ * clients do not work behind a proxy anyway.
  */
 static void keep_proxy_alive(struct rpc *rpc)
 {

@@ -13,14 +13,16 @@
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
- * Ends the call with Unavailable and returns true if it needs current data that this member cannot
- * serve (see store_outage()). A watch needs a leader only if its client says so.
+ * If the RPC needs current data and this member cannot serve it, ends the RPC with the status
+ * Unavailable and returns true. See store_outage(). A missing leader ends a watch only if the
+ * client sent `hasleader: true`.
  */
 bool streams_end_for_outage(struct rpc *rpc);
 
 /*
- * Enforces deadlines and outages, and calls on_health_change. During a drain, ends every call that
- * is not waiting for the store.
+ * Ends the long-lived calls that have passed their deadline or are affected by an outage, and runs
+ * the on_health_change callbacks. During a graceful shutdown, ends every long-lived call that is
+ * not waiting for the store.
  */
 void streams_poll(struct v3 *v3, struct ms_instant now);
 

@@ -101,8 +101,8 @@ static void respond_with_members(struct rpc *rpc, const struct store_result *res
 }
 
 /*
- * Handles MemberList. A node that is still starting has an empty member list. Such a node first
- * waits for a linearizable read, so that it knows the membership.
+ * Handles MemberList. A node that is still starting does not know the membership yet, so it first
+ * performs a linearizable read to catch up.
  */
 void v3_cluster_list(struct rpc *rpc)
 {

@@ -11,8 +11,8 @@
 #include "common/kv/result_code.h"
 
 /*
- * Limit on renewals in progress across all streams, which bounds the delay for other writes. Every
- * stream may have one renewal in progress regardless of the limit.
+ * Limit on lease renewals in progress across all streams, so that renewals cannot delay other
+ * writes for long. Each stream is allowed one renewal in progress even when the limit is reached.
  */
 #define RENEWALS_MAX 256
 

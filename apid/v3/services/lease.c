@@ -101,8 +101,7 @@ static void respond_with_time(struct rpc *rpc, uint64_t remaining_ms)
     struct v3_lease_time_to_live_response response = {
         .header = rpc_header(rpc, state->info.revision), .id = request->id, .ttl = -1};
 
-    /* A lease whose time is up can be renewed until it is revoked, so it is not reported as gone.
-     */
+    /* Report an expired lease as existing until it is revoked, because it can still be renewed. */
     if (state->info.status == MS_OK) {
         response.ttl = (int64_t)(remaining_ms / 1000);
         response.granted_ttl = (int64_t)state->info.ttl_s;

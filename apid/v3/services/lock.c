@@ -14,9 +14,11 @@ struct candidate {
     struct wait_queue queue;
     /* The client's request. A Lock request is stored as a Campaign request without a value. */
     struct v3_campaign_request request;
-    struct ticket *ticket;           /* NULL until the candidate has a lease. */
-    struct ticket_position position; /* The result of the last ticket_write(). */
-    /* The comparison and the operation of the read in progress. */
+    /* The candidate's entry in the wait queue (ticket.h). NULL until the candidate has a lease. */
+    struct ticket *ticket;
+    /* The state of the candidate's key after the last ticket_write(). */
+    struct ticket_position position;
+    /* The compare and the operation that make up the current read of the wait queue. */
     struct ms_compare is_queued;
     struct ms_op predecessor;
 };
@@ -43,7 +45,10 @@ static void respond_acquired(struct rpc *rpc, uint64_t revision)
                                    .rev = (int64_t)candidate->position.create_revision,
                                    .lease = candidate->request.lease};
 
-    /* Deadlines are otherwise checked only periodically. The client would discard the response. */
+    /*
+     * Do not grant the lock after the client's deadline, because the client would discard the
+     * response. The periodic deadline check might not have run yet.
+     */
     if (rpc->deadline.ns != 0 && rpc->deadline.ns <= ms_clock_now().ns) {
         rpc_reject(rpc, V3_ERROR_DEADLINE);
         return;
@@ -81,7 +86,10 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
     struct ms_kv predecessor;
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
-        /* The key was deleted, or written by another call. The write fails if the lease is gone. */
+        /*
+         * The candidate's key was deleted, or another call overwrote it, so write the key again.
+         * That write fails if the lease no longer exists.
+         */
         ticket_write(candidate->ticket);
     } else if (!get_last_read_key(result->op, &predecessor)) {
         respond_acquired(rpc, result->op->revision);

@@ -164,8 +164,8 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
 }
 
 /*
- * Handles the Status method, which normally needs no leader. A node that is still starting has no
- * member ID yet. Such a node first waits for a linearizable read, so that it can report its ID.
+ * Handles the Status method, which normally needs no leader. A node that is still starting does not
+ * know its member ID yet, so it first performs a linearizable read to catch up.
  */
 void v3_maintenance_status(struct rpc *rpc)
 {
@@ -202,8 +202,9 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
 }
 
 /*
- * Returns the compact revision for HashKV. As in etcd, it is -1 if the history was never compacted.
- * A compaction that overtook the finished hash does not count.
+ * Returns the compact revision for a HashKV response. As in etcd, it is -1 if the history was never
+ * compacted. The result is capped at the hashed revision, because history might have been compacted
+ * further since the keys were read.
  */
 static int64_t compact_revision(const struct rpc *rpc)
 {

@@ -16,9 +16,9 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Returns the upper revision bound for a Range filter such as max_mod_revision. A filter value of 0
- * means no limit. For a negative value, the function sets the lower bound *lower to UINT64_MAX, so
- * that no key matches.
+ * Converts a Range filter such as max_mod_revision to an upper revision bound. A filter value of 0
+ * means no limit. A negative value matches no key, so the function then sets the lower bound *lower
+ * to UINT64_MAX.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {

@@ -20,8 +20,8 @@ rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_lea
 rpc_handler v3_lease_keep_alive;
 
 /*
- * Handlers of the Lock service and of Campaign (lock.c). Campaign acquires a lock and stores a
- * value in the lock's key.
+ * Handlers of the Lock service and of the Election service's Campaign method (lock.c). Campaign
+ * acquires a lock and stores a value in the lock's key.
  */
 rpc_handler v3_lock, v3_unlock, v3_election_campaign;
 

@@ -13,24 +13,28 @@
 /* Maximum size of the lease ID suffix of a key: a sign, the hex digits and a NUL. */
 #define LEASE_TEXT_BYTES 18
 
-/* Interval between attempts to withdraw a key. */
+/* Interval between attempts to delete a key that an ended Lock or Campaign call left behind. */
 #define RETRY_MS 100
 
 struct ticket {
     struct v3 *v3;
-    struct rpc *rpc; /* NULL once the call has ended. */
+    /* The Lock or Campaign call that owns this ticket, or NULL once that call has ended. */
+    struct rpc *rpc;
     struct ticket_options options;
     struct ms_key_range key;
-    struct ticket_position position; /* The result of the last ticket_write(). */
+    /* The state of the ticket's key after the last ticket_write(). */
+    struct ticket_position position;
     bool must_withdraw;
-    uint32_t slot;                  /* The key's slot in the ticket table, or TICKET_NO_SLOT. */
-    bool is_pending;                /* The store holds `proposal`. */
-    struct ms_queue_node abandoned; /* Link in v3->abandoned_tickets once the call has ended. */
+    uint32_t slot;   /* The key's slot in the ticket table, or TICKET_NO_SLOT. */
+    bool is_pending; /* True while `proposal` is pending in the store. */
+    /* Node in the v3->abandoned_tickets queue, which the ticket joins when its RPC ends. */
+    struct ms_queue_node abandoned;
     struct store_proposal proposal;
     struct ms_op txn;
     struct ms_compare compares[2];
     struct ms_op ops[3];
-    uint8_t data[]; /* The key, the end of the queue's range, and the value. */
+    /* Storage for the ticket's key, the range end of the wait queue, and the key's value. */
+    uint8_t data[];
 };
 
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options)
@@ -51,7 +55,9 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     ticket->v3 = rpc->v3;
     ticket->rpc = rpc;
     ticket->options = *options;
-    /* The queue's prefix is also a prefix of the key. */
+    /*
+     * The ticket's key starts with the wait queue's prefix, so one copy of the prefix serves both.
+     */
     ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
     at = ticket->data + queue->key_bytes;
     at += snprintf((char *)at, LEASE_TEXT_BYTES, "%s%" PRIx64, is_negative ? "-" : "",
@@ -123,7 +129,10 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
     }
 }
 
-/* Continues with a ticket whose call has ended and that has no pending proposal. */
+/*
+ * Proposes the deletion of the ticket's key, or frees the ticket if no deletion is needed. The
+ * ticket's RPC must have ended, and the ticket must have no pending proposal.
+ */
 static void withdraw(struct ticket *ticket)
 {
     if (!ticket->must_withdraw) {
@@ -179,7 +188,9 @@ int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err)
     return ticket_table_open(fd, inherit, v3, &v3->ticket_table, err);
 }
 
-/* Calls `visit` for every ticket whose call has ended. The callback may free that ticket. */
+/*
+ * Calls `visit` for every ticket whose RPC has ended. The callback is allowed to free that ticket.
+ */
 static void for_each_abandoned(struct v3 *v3, void (*visit)(struct ticket *ticket))
 {
     struct ms_queue_node *node = ms_queue_first(&v3->abandoned_tickets);
@@ -241,7 +252,8 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 {
     struct ms_result_list results = txn->list;
     struct ms_op_result result;
-    struct ms_kv found[2]; /* The ticket's key and the first key of the queue. */
+    /* found[0] is the ticket's key, and found[1] is the first key of the wait queue. */
+    struct ms_kv found[2];
     size_t count = 0;
 
     while (count < 2 && ms_result_list_next(&results, &result)) {
@@ -259,13 +271,17 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if the ticket's write directly followed a write of the same key that is waiting to
- * be withdrawn. That withdrawal will fail its compare, so this ticket must delete the key instead.
+ * Returns true if this ticket overwrote a version of its key that another ticket is waiting to
+ * delete. The other ticket's deletion will fail, because the key's mod revision has changed. This
+ * ticket must therefore take over the deletion.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
-        /* A ticket's write creates only one key, so the create revision identifies the key. */
+        /*
+         * Equal create revisions imply the same key, because each ticket's write creates only one
+         * key.
+         */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
             other->position.version + 1 == ticket->position.version) {
@@ -292,7 +308,11 @@ static void on_written(void *ctx, const struct store_result *result)
         const bool has_created = position.create_revision == position.mod_revision;
 
         ticket->position = position;
-        /* If the key was already first, the client may hold the lock through an earlier call. */
+        /*
+         * Decide whether the key must be deleted if this call ends without the lock. Keep a key
+         * that was already first in the queue, because the client might hold the lock through an
+         * earlier call.
+         */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));
     }
@@ -322,7 +342,10 @@ void ticket_write(struct ticket *ticket)
     const struct ticket_options *options = &ticket->options;
     enum ms_result_code code;
 
-    /* As in etcd, the holder can repeat its call without changing the revision. */
+    /*
+     * Skip the put if the lock was already granted with this key and value. As in etcd, the lock
+     * holder can then repeat its call without changing the revision.
+     */
     ticket->compares[0] = (struct ms_compare){
         .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};
     ticket->compares[1] = (struct ms_compare){.target = MS_COMPARE_VALUE,

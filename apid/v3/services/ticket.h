@@ -20,7 +20,9 @@
 
 #include "apid/v3/rpc/rpc.h"
 
-/* New Lock and Campaign calls are rejected while this many tickets await their withdrawal. */
+/*
+ * New Lock and Campaign calls are rejected while this many ended calls still have a key to delete.
+ */
 #define TICKETS_ABANDONED_MAX 16384
 
 struct ticket;
@@ -30,7 +32,7 @@ struct ticket_position {
     uint64_t create_revision;
     uint64_t mod_revision;
     uint64_t version;
-    uint64_t revision; /* The store's revision. */
+    uint64_t revision; /* The store's revision at the time of the write. */
     bool is_first;
 };
 
@@ -43,8 +45,8 @@ struct ticket_options {
 };
 
 /*
- * Creates a ticket for the call, and copies the options. Returns NULL if memory is exhausted or if
- * TICKETS_ABANDONED_MAX is reached.
+ * Creates a ticket (a wait queue entry) for a Lock or Campaign call. `options` is copied. Returns
+ * NULL if memory is exhausted or TICKETS_ABANDONED_MAX is reached.
  */
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
 
@@ -52,15 +54,21 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
 struct ms_key_range ticket_key(const struct ticket *ticket);
 
 /*
- * Writes the key and calls on_written, or ends the call with an error. An existing key keeps its
- * position in the queue.
+ * Writes the ticket's key to the store, and then calls on_written. On failure, ends the RPC with an
+ * error instead. If the key already exists, it keeps its place in the wait queue.
  */
 void ticket_write(struct ticket *ticket);
 
-/* Records that the call is granting the lock, so that the key stays. The key must be first. */
+/*
+ * Records that the lock is being granted to the client, so that ticket_release() does not delete
+ * the ticket's key. The key must be first in the wait queue.
+ */
 void ticket_grant(struct ticket *ticket);
 
-/* Ends the call's use of the ticket, and withdraws the key unless the lock was granted. */
+/*
+ * Detaches the ticket from its RPC. Unless the lock was granted, the ticket's key is then deleted
+ * from the store.
+ */
 void ticket_release(struct ticket *ticket);
 
 /*
@@ -70,7 +78,10 @@ void ticket_release(struct ticket *ticket);
  */
 int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 
-/* Retries the withdrawals that have failed. Call it in every event loop iteration. */
+/*
+ * Retries failed deletions of the keys that ended Lock and Campaign calls left behind. Call this
+ * function in every event loop iteration.
+ */
 void tickets_pump(struct v3 *v3, struct ms_instant now);
 
 /*

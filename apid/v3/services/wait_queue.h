@@ -20,7 +20,7 @@ struct wait_queue {
     struct rpc *rpc;
     struct ms_key_range keys;
     /*
-     * Callback that reads the wait queue's keys from the store, and then either starts a watch or
+     * Callback that reads the wait queue's keys from the store. It then either starts a watch or
      * responds to the client.
      */
     void (*read)(struct rpc *rpc);

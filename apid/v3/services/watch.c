@@ -128,9 +128,9 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * Returns true for etcd's Go client, which is identified by its client-api-version header. etcd
- * sends historical events in one large message, and Go programs might rely on that behavior. Other
- * clients reject messages of several megabytes, so they receive smaller batches.
+ * Returns true if the client is etcd's Go client, which sends a client-api-version header. Go
+ * programs might rely on receiving historical events in one large message, as etcd sends them.
+ * Other clients receive smaller batches, because they reject messages of several megabytes.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {

@@ -130,8 +130,8 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
         rc = print_response(in, err);
     } else if (err->sys_errno == EPIPE) {
         /*
-         * The node closed the connection before the command was sent. The node may have sent an
-         * error message that explains why.
+         * The node closed the connection before the command was sent. Try to read an error message
+         * that the node may have sent before closing.
          */
         if (print_response(in, &why) == MS_EPERM) {
             *err = why;
@@ -157,7 +157,7 @@ int ctl_admin(const struct arguments *arguments)
     }
     /*
      * Wait for the node to exit, because the user's next command may need the node's data directory
-     * or ports. The wait is limited by the node's own shutdown deadlines.
+     * or ports. No timeout is needed here, because the node enforces its own shutdown deadlines.
      */
     if (strcmp(arguments->positional[0], "stop") == 0 && node != 0) {
         (void)process_exits_within(node, -1);

@@ -12,9 +12,8 @@
 
 /*
  * Durably changes the owner of `path`, and of everything below `path`, to the user and group in
- * `owner`. The first present_bytes bytes of `path` are the name of a directory that already
- * existed. Any intermediate directories between the existing directory and `path` also get the new
- * owner.
+ * `owner`. The parent directories that the restore created also get the new owner. present_bytes is
+ * the length of the leading part of `path` that existed before the restore.
  *
  * Symbolic links are not followed, because other users may have write access to the existing
  * directory. Does nothing unless the caller is root and the new owner is not root. Returns MS_EIO

@@ -58,7 +58,7 @@ struct restore {
     char parent[MS_CONFIG_PATH_BYTES]; /* Absolute path of --data-dir. */
     /* Length of the leading part of the `parent` path that existed before the restore. */
     size_t present_bytes;
-    struct stat owner; /* The new data directory gets this user and group. */
+    struct stat owner; /* The restored data directory gets the user and group in this struct. */
 };
 
 /* ---- configuration and target directory ------------------------------------------------------ */
@@ -68,8 +68,8 @@ static int load_config(struct restore *restore, struct ms_err *err)
 {
     const struct arguments *arguments = restore->arguments;
     /*
-     * The configuration parser requires a cluster key file for a cluster. A restore never reads
-     * that file, so pass a dummy path.
+     * Pass a dummy path for the cluster key file. The configuration parser requires that option for
+     * a cluster, but a restore never reads the file.
      */
     const char *argv[2 * NODE_OPTION_COUNT + 4] = {"metastorectl", "--cluster-key-file", "/"};
     char *const none[] = {NULL};
@@ -234,9 +234,9 @@ static int run_request(void *ctx, const struct ms_offline_request *request, int 
 }
 
 /*
- * Warns if the current time is earlier than the modification time of the restore source or of this
- * executable. New revisions are derived from the time of the restore, so a clock that is behind can
- * cause revisions to be reused.
+ * Warns if the system clock appears to be behind, that is, earlier than the modification time of
+ * the restore source or of this executable. A restored cluster derives its new revisions from the
+ * current time. With a clock that is behind, it could reuse revisions of the old cluster.
  */
 static void warn_if_clock_behind(const struct source *source)
 {

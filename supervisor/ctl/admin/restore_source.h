@@ -22,7 +22,7 @@ struct source {
     struct ms_offline_response info;
 };
 
-/* What restore_source_open_best() needs in order to process sources. */
+/* The callbacks and settings that restore_source_open_best() uses. */
 struct restore_source_env {
     /*
      * Runs a request in the offline helper process, and passes fd along with the request. *done

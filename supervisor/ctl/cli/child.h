@@ -29,8 +29,9 @@ struct child_options {
 
 /* A child process. A zeroed struct means that no child was started. */
 struct child {
-    pid_t pid;  /* 0 after the child has been reaped. */
-    int status; /* Exit status in shell convention. Set when the child is reaped. */
+    pid_t pid; /* 0 after the child has been reaped. */
+    /* The child's exit status as a shell would report it. Set when the child is reaped. */
+    int status;
 };
 
 /*

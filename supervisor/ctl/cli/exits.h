@@ -7,9 +7,8 @@
 #include "common/err.h"
 
 /*
- * Each row is X(exit status, status code, description). The rows apply to data commands, which are
- * the commands that use the etcd API. A data command that returns a row's status code exits with
- * that row's exit status.
+ * Maps status codes to exit statuses for the data commands, which are the commands that use the
+ * etcd API. Each row is X(exit status, status code, description).
  */
 #define EXIT_LIST(X)                                                                   \
     X(0, MS_OK, "success")                                                             \

@@ -10,14 +10,21 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Waits until the parent has died, and then kills the group. */
+/*
+ * Runs in the guard process. Waits until metastorectl has died, and then kills the job's process
+ * group.
+ */
 static _Noreturn void become_guard(const struct job *job, pid_t parent)
 {
     sigset_t all;
 
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, NULL);
-    (void)setpgid(0, 0); /* A SIGKILL for metastorectl's group must not reach the guard. */
+    /*
+     * Move the guard process into its own process group, so that it survives a SIGKILL sent to
+     * metastorectl's group.
+     */
+    (void)setpgid(0, 0);
     (void)close_range(0, ~0u, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     while (getppid() == parent) {
@@ -34,7 +41,8 @@ int job_start(struct job *job, const struct child_options *options, struct ms_er
 
     *job = (struct job){.group = 0};
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot adopt the descendants of %s",
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot become the subreaper for the descendants of %s",
                           options->argv[0]);
     }
     rc = child_start(&job->child, options, err);
@@ -47,7 +55,9 @@ int job_start(struct job *job, const struct child_options *options, struct ms_er
         become_guard(job, parent);
     }
     if (job->guard < 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot start a guard for %s", options->argv[0]);
+        rc = ms_err_set(err, MS_EIO, errno,
+                        "cannot start the process that kills %s if metastorectl dies",
+                        options->argv[0]);
         job_signal(job, SIGKILL);
         (void)child_reap(&job->child, NULL);
     }
@@ -68,7 +78,10 @@ static pid_t parent_of(pid_t pid)
         name_end = strrchr(text, ')');
         (void)fclose(file);
     }
-    /* The name is followed by the state, which is one letter, and the parent. */
+    /*
+     * In /proc/PID/stat, the process name in parentheses is followed by a one-letter state and then
+     * by the parent's pid.
+     */
     return name_end != NULL && strlen(name_end) > strlen(") S ")
                ? (pid_t)strtol(name_end + strlen(") S "), NULL, 10)
                : 0;
@@ -90,7 +103,10 @@ static void signal_process(pid_t target, int number)
     }
 }
 
-/* Signals the descendants in this process's group, which also contains unrelated processes. */
+/*
+ * Sends a signal to each descendant that is in metastorectl's process group. The group cannot be
+ * signaled as a whole, because it also contains unrelated processes.
+ */
 static void signal_descendants(const struct job *job, int number)
 {
     DIR *processes = opendir("/proc");
@@ -115,7 +131,7 @@ void job_signal(const struct job *job, int number)
     if (job->is_gone) {
         return;
     }
-    /* The child is signaled even if it has left the group. */
+    /* Signal the child directly if it is not in a process group that belongs to the job. */
     if (job->child.pid != 0 && getpgid(job->child.pid) != job->group) {
         signal_process(job->child.pid, number);
     }

@@ -9,11 +9,15 @@
 /* Blocks the signals in `set` and routes them to fd, or to a new signalfd if fd is -1. */
 static int redirect(int fd, const sigset_t *set)
 {
-    (void)sigprocmask(SIG_BLOCK, set, NULL); /* Can fail only if the first argument is invalid. */
+    /* sigprocmask() can fail only if its first argument is invalid. */
+    (void)sigprocmask(SIG_BLOCK, set, NULL);
     return signalfd(fd, set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-/* A blocked signal is queued even if it is ignored, so blocking SIGHUP would defeat nohup. */
+/*
+ * Adds a signal to `set` unless the process ignores that signal. A signalfd receives blocked
+ * signals even if they are ignored, so adding an ignored SIGHUP would defeat nohup.
+ */
 static void add_unless_ignored(sigset_t *set, int number)
 {
     struct sigaction action;

@@ -16,8 +16,9 @@
 int ctl_signals_open(int *out_fd, struct ms_err *err);
 
 /*
- * Also delivers through fd every other signal that would terminate the process, except SIGKILL and
- * the signals that report a hardware fault. with_child adds SIGCHLD.
+ * Extends the descriptor returned by ctl_signals_open() to all other signals that would terminate
+ * the process. SIGKILL and the signals for hardware faults are excluded. If with_child is true,
+ * SIGCHLD is added too.
  */
 int ctl_signals_extend(int fd, bool with_child, struct ms_err *err);
 

@@ -140,7 +140,8 @@ static int begin(const struct client *client, struct http_client *http, const st
     char timeout[48] = "Grpc-Timeout:";
     const char *const headers[] = {
         "Content-Type: application/json",
-        "Expect:", /* libcurl omits a header that is given without a value. */
+        /* Suppress the Expect header. libcurl omits any header that is given without a value. */
+        "Expect:",
         call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
         timeout,
         client->authorization,
@@ -150,7 +151,9 @@ static int begin(const struct client *client, struct http_client *http, const st
         .url = url, .headers = headers, .body = call->body, .is_stream = call->is_stream};
 
     if (strcmp(call->path, "kv/range") == 0) {
-        /* Allow a long read to run beyond the server's request timeout. The client gives up first.
+        /*
+         * Override the server's request timeout, so that a long read can finish. The value is
+         * slightly longer than the client's own timeout, so the client times out first.
          */
         (void)snprintf(timeout, sizeof(timeout), "Grpc-Timeout: %lluS",
                        (unsigned long long)client->options.timeout_ms / 1000 + 2);
@@ -299,9 +302,8 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /*
-         * Do not start another round of attempts over the endpoints just before the deadline. That
-         * round would only time out, and its errors would replace the more useful errors of the
-         * current round.
+         * Do not try all endpoints again just before the deadline. The new attempts would only time
+         * out, and their errors would replace the more useful errors of the previous attempts.
          */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {

@@ -4,9 +4,9 @@
  * A call tries the endpoints in turn until one responds or the timeout expires. The next call
  * starts at the endpoint that was used last.
  *
- * A write is retried only if it certainly was not applied. To make unknown outcomes rare, a write
- * is sent only to a node that has served a linearizable read. A hung or partitioned node cannot
- * serve that read, so it is skipped before the write is sent.
+ * A write is retried only if it is certain that the write was not applied. To make unknown outcomes
+ * rare, a write is sent only to a node that has served a linearizable read. A hung or partitioned
+ * node cannot serve that read, so it is skipped before the write is sent.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
@@ -40,17 +40,22 @@ enum client_call {
 
 struct client {
     /* The caller may change interrupt_fd and not_after between calls. */
-    int interrupt_fd; /* Calls fail with MS_EINTR while this descriptor is readable. May be -1. */
+    /* Client calls fail with MS_EINTR while this descriptor is readable. -1 disables this check. */
+    int interrupt_fd;
     struct ms_instant not_after; /* Absolute deadline for all calls. */
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
     size_t endpoint_count;
     size_t current;
-    /* True if the current endpoint has served a request that needs a leader. */
+    /*
+     * True if the current endpoint has served a request that needs a leader, which shows that the
+     * node is working.
+     */
     bool endpoint_verified;
     /*
-     * True once any node has been reached. Until then, client_call() tries each endpoint only once.
+     * True once any node has been reached. Until then, client_call() does not retry after it has
+     * tried each endpoint once.
      */
     bool has_reached_node;
     char *authorization; /* The Authorization header, set after a login. */

@@ -54,7 +54,10 @@ int http_client_begin(struct http_client *http, const struct http_client_request
 int http_client_receive(struct http_client *http, struct ms_instant until, int interrupt_fd,
                         struct bytes *out, struct ms_err *err);
 
-/* Returns false only if the server certainly received no part of the request. */
+/*
+ * Returns true if the server may have received the request. A false result guarantees that no part
+ * of the request was sent.
+ */
 bool http_client_was_sent(const struct http_client *http);
 
 #endif

@@ -1,9 +1,10 @@
 /*
  * Client-side view of a lease.
  *
- * The TTL is counted from just before the grant or renewal request was sent. The client therefore
- * never considers a lease valid after that lease has expired in the cluster. The functions return
- * the same errors as client_call().
+ * The client starts counting the TTL just before it sends a grant or renewal request, which is
+ * earlier than the cluster starts counting. The client therefore never considers a lease valid
+ * after that lease has expired in the cluster. The functions return the same errors as
+ * client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
@@ -25,8 +26,8 @@ struct client_lease {
 
 /*
  * Grants the lease, or renews the lease if it already exists. The requested TTL is lease->ttl_s,
- * and the cluster may increase the TTL. If lease->id is 0, a random id is generated. Choosing the
- * id on the client makes the request safe to retry.
+ * but the cluster can grant a longer TTL. If lease->id is 0, this function picks a random id. A
+ * retry uses the same id, so it cannot create a second lease.
  */
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err);
 

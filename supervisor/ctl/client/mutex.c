@@ -22,7 +22,8 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
 
 /*
  * Creates the key that represents this client in the mutex's wait queue. The request is safe to
- * retry: a repeated request finds that the key exists or that the lease is gone.
+ * retry. If the first attempt succeeded, a retry creates nothing, because either the key exists or
+ * its lease is gone.
  */
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
@@ -59,8 +60,8 @@ int client_mutex_enqueue(struct client_mutex *mutex, struct bytes value, struct 
 }
 
 /*
- * Reads this client's key and the preceding key in the mutex's wait queue. Then watches the
- * preceding key. If there is no preceding key, watches this client's own key.
+ * Reads this client's key and the preceding key in the mutex's wait queue, and then watches the
+ * preceding key. If there is no preceding key, this client holds the mutex and watches its own key.
  */
 static int find_position(struct client_mutex *mutex, struct ms_err *err)
 {
@@ -77,7 +78,7 @@ static int find_position(struct client_mutex *mutex, struct ms_err *err)
         client_watcher_init(&mutex->watcher, mutex->client,
                             message_key(queue->at[queue->count - 1].key), page.revision + 1);
     } else if (rc == MS_OK) {
-        rc = ms_err_set(err, MS_ENOENT, 0, "the key was deleted");
+        rc = ms_err_set(err, MS_ENOENT, 0, "this client's key in the wait queue was deleted");
     }
     records_fini(&page.records);
     return rc;

@@ -29,7 +29,11 @@ struct scan {
     struct page page;
     size_t position;    /* Index of the next record to return from the current page. */
     uint64_t page_keys; /* Maximum number of keys to request for the next page. */
-    uint64_t revision;  /* The revision and total fields are valid after the first scan_next(). */
+    /*
+     * Store revision at which the scan reads. This field and `total` are valid after the first
+     * scan_next().
+     */
+    uint64_t revision;
     uint64_t total;
 };
 

@@ -11,8 +11,8 @@
 #define IDLE_MS_MAX 5000
 
 /*
- * Limit on consecutive failed attempts to open a watch. The limit prevents endless retries when the
- * nodes still serve reads but every attempt to open a watch fails immediately.
+ * Limit on consecutive failed attempts to open a watch. Without the limit, the client would retry
+ * forever on nodes that serve reads but reject every watch.
  */
 #define FAILURES_MAX     20
 #define FAILURE_PAUSE_MS UINT64_C(20)
@@ -113,8 +113,8 @@ static int handle_message(struct client_watcher *watcher, const json_t *message,
     rc = records_decode(&watcher->changes, message, err);
     if (rc == MS_OK) {
         /*
-         * While a watch is catching up, the revision in the response header is higher than the
-         * revisions of the events. Use the last event's revision instead.
+         * Track progress by the revision of the last event, not by the revision in the response
+         * header. While a watch is catching up, the header is ahead of the delivered events.
          */
         delivered = changes->count > 0 ? changes->at[changes->count - 1].mod_revision : delivered;
         watcher->next_revision = MAX(watcher->next_revision, delivered + 1);

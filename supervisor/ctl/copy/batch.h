@@ -14,7 +14,7 @@
  */
 struct batch {
     struct client *client;
-    uint64_t written;   /* Number of changes that the store has acknowledged. */
+    uint64_t written;   /* Number of key changes that the target store has acknowledged. */
     json_t *operations; /* Pending operations, or NULL if there are none. */
     /*
      * Set of the keys that the pending operations modify. A transaction may modify each key only

@@ -6,8 +6,9 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * TTL to grant in the target store if the lease has already expired in the source store. The watch
- * on the source store will soon report the deletion of the lease's keys.
+ * TTL to grant in the target store if the lease has already expired in the source store. The exact
+ * value is unimportant, because the watch on the source store will soon report the deletion of the
+ * lease's keys.
  */
 #define EXPIRED_TTL_S 30
 

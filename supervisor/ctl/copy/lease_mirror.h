@@ -17,8 +17,8 @@ struct lease_mirror {
 };
 
 /*
- * Ensures that the lease exists in the target store. Does nothing if `id` is 0. *ttl_s is the
- * lease's TTL. If ttl_s is NULL, the TTL is read from the source store. Returns the same errors as
+ * Ensures that the lease exists in the target store. Does nothing if `id` is 0. The lease gets the
+ * TTL *ttl_s, or its TTL in the source store if ttl_s is NULL. Returns the same errors as
  * client_call().
  */
 int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,

@@ -7,7 +7,8 @@
  *   verify  After a stop signal, scans both stores again and compares them without writing.
  *
  * The command returns to the copy phase if a write has an unknown outcome, or if changes that are
- * still needed have been compacted in the source. That phase assumes nothing about the target.
+ * still needed have been compacted in the source. The copy phase works whatever the target
+ * contains.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +30,10 @@
  */
 #define QUIET_MS 200
 
-/* Maximum number of consecutive attempts at the copy phase that end before the copy is complete. */
+/*
+ * The command gives up after this many consecutive attempts to copy the source store have been
+ * interrupted.
+ */
 #define COPIES_MAX 5
 
 #define DIFFERENCES_NAMED_MAX 10
@@ -42,13 +46,13 @@ struct mirror {
     struct batch batch;
     struct lease_mirror leases;
     /*
-     * Descriptor that delivers stop signals. It is -1 until the copy phase has completed for the
-     * first time.
+     * Descriptor that delivers stop signals. It is -1 until the source store has been copied
+     * completely for the first time.
      */
     int signal_fd;
     /*
-     * Revision of the source store up to which all changes have been written to the target or added
-     * to the pending batch.
+     * All changes up to this revision of the source store have been written to the target store or
+     * are waiting in the write batch.
      */
     uint64_t revision;
     uint64_t keys; /* Number of keys in the source store when they were last counted. */
@@ -110,8 +114,8 @@ struct walk {
 };
 
 /*
- * Performs one step of comparing the two stores. Takes the current keys of the source scan and the
- * target scan, processes the smaller key, and advances past that key.
+ * Performs one step of comparing the two stores, which are both scanned in key order. Processes the
+ * smaller of the two current keys and advances past that key.
  */
 static int step(struct mirror *mirror, struct walk *walk, struct ms_err *err)
 {
@@ -232,9 +236,9 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target store has caught up with the source store. An idle watch does not
- * prove that. Comparing revisions does not work either, because the source's revision also advances
- * for keys outside the prefix.
+ * Prints "equal" if the target store has caught up with the source store. A watch without new
+ * events does not prove that. Comparing revisions does not work either, because the source's
+ * revision also advances for keys outside the copied prefix.
  *
  * Two checks are used instead. If the source has no key newer than mirror->revision, all puts have
  * been copied. If both stores also have the same number of keys, all deletes have been copied.
@@ -306,8 +310,8 @@ static int catch_up(struct mirror *mirror, struct client_watcher *watcher, struc
             last_change = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(last_change, timeout_ms))) {
             /*
-             * The watch has gone idle, so stop waiting for more changes. The final comparison of
-             * the two stores reports any remaining differences.
+             * The watch has delivered no changes for a whole timeout, so stop waiting. The final
+             * comparison of the two stores reports any remaining differences.
              */
             mirror->revision = now.revision;
         }
@@ -358,7 +362,10 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    /* Mirroring a store into itself would rewrite every change forever. */
+    /*
+     * Reject a source and target in the same cluster. Each copied change would show up as a new
+     * change in the source and be copied again forever.
+     */
     if (source.cluster_id == target.cluster_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "source and target have the same cluster id");
     }

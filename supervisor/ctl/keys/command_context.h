@@ -22,8 +22,8 @@ struct command_context {
     struct output output;
     struct progress progress;
     /*
-     * Exit status to use if the command returns MS_OK. For example, this may be the exit status of
-     * a child program.
+     * Exit status to use if the command returns MS_OK. A command that runs a child program can
+     * store that program's exit status here.
      */
     int exit_status;
 };

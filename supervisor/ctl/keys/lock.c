@@ -3,8 +3,9 @@
  * value.
  *
  * A program that runs under a lock is stopped before another client can acquire the lock. The
- * program gets SIGTERM when the lease cannot be renewed, and SIGKILL when the lease may have
- * expired. The lock is held until all processes of the program are gone (supervisor/ctl/cli/job.h).
+ * program gets SIGTERM when the lease cannot be renewed, and SIGKILL at the earliest time at which
+ * the lease can expire. The lock is held until all processes of the program are gone
+ * (supervisor/ctl/cli/job.h).
  */
 #include <signal.h>
 #include <stdio.h>
@@ -22,7 +23,9 @@
 
 #define DEFAULT_TTL_S 10
 
-/* Interval between checks for the remaining processes of a job, which may exit without a SIGCHLD.
+/*
+ * Interval for checking whether all processes of the locked program have exited. Polling is needed
+ * because metastorectl gets no SIGCHLD for a process that is not its direct child.
  */
 #define JOB_POLL_MS 100
 
@@ -48,8 +51,8 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
 }
 
 /*
- * Holds the lock until a signal arrives or `until` passes. On MS_OK, *number is the signal number,
- * or 0 if no signal arrived.
+ * Keeps the lock until a signal arrives or the time `until` is reached. On MS_OK, *number is the
+ * signal number, or 0 if no signal arrived.
  */
 static int hold_until(struct client_mutex *mutex, struct ms_instant until, int *number,
                       struct ms_err *err)
@@ -85,7 +88,10 @@ static struct ms_instant next_job_poll(void)
     return ms_clock_add_ms(ms_clock_now(), JOB_POLL_MS);
 }
 
-/* Waits until the job is gone or `until` passes, and discards the signals that arrive. */
+/*
+ * Waits until all processes of the job have exited or the time `until` is reached. Signals that
+ * arrive in the meantime are discarded.
+ */
 static void await_job(const struct client *client, struct job *job, struct ms_instant until)
 {
     while (!job_is_gone(job) && !client_has_passed(until)) {
@@ -137,7 +143,10 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         }
     }
     job_fini(&job);
-    /* If metastorectl was suspended, the program may have kept running after the lease expired. */
+    /*
+     * Report an error if the lease has expired. That can happen if metastorectl was suspended, and
+     * the program may then have run without the lock.
+     */
     if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
         rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);
     }

@@ -27,7 +27,7 @@ void output_init(struct output *output, enum output_format format)
     const bool wants_plain = bytes_of(getenv("NO_COLOR")).len_bytes > 0 ||
                              strcmp(bytes_of(getenv("TERM")).data, "dumb") == 0;
 
-    /* If setlocale() fails, table columns may be misaligned. */
+    /* Ignore a failure of setlocale(). At worst, table columns are misaligned. */
     (void)setlocale(LC_CTYPE, "C.UTF-8");
     *output = (struct output){.format = format,
                               .is_terminal = is_terminal,

@@ -27,8 +27,8 @@ static int run_program(struct command_context *ctx, const struct record *change,
     int rc;
 
     /*
-     * Check for a NUL byte in the key. Passing the key in an environment variable would truncate
-     * the key at that byte, and the truncated key could be mistaken for another key.
+     * Check for a NUL byte in the key. An environment variable would end at that byte, so the child
+     * program could mistake the key for a shorter key.
      */
     if (strlen(change->key.data) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
@@ -85,14 +85,18 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * State of the `history` command. The command watches the key from the oldest revision to get all
- * changes, including deletions. If the history has been compacted, the watch misses the version
- * that was current at the compaction revision. A separate read fetches that version.
+ * State of the `history` command. The command watches the key from the oldest available revision to
+ * get all changes, including deletions. After a compaction, the watch does not report the version
+ * that was current at the compact revision, so a separate read fetches that version.
  */
 struct history {
     struct command_context *ctx;
-    uint64_t oldest; /* Oldest revision that is not known to be compacted. */
-    uint64_t shown;  /* Revision of the last key version that was printed. */
+    /*
+     * Revision at which the history starts. It is advanced when the server reports that this
+     * revision has been compacted.
+     */
+    uint64_t oldest;
+    uint64_t shown; /* Revision of the last key version that was printed. */
 };
 
 static void show(struct history *history, const struct records *changes)

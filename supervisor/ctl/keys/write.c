@@ -84,8 +84,8 @@ int ctl_del(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     /*
-     * Reject an empty key. With --prefix, an empty key from an unset shell variable would delete
-     * the whole store.
+     * Reject an empty key, which an unset shell variable can produce by accident. With --prefix, an
+     * empty key would delete the whole store.
      */
     if (key[0] == '\0') {
         return ms_err_set(err, MS_EUSAGE, 0, "the key is empty");

@@ -24,7 +24,10 @@ static void write_file(const char *name, const char *text)
     cr_assert_eq(fclose(file), 0);
 }
 
-/* Creates the groups a and a/b, in a hierarchy whose directory `root` is mounted on `dir`. */
+/*
+ * Creates the fake cgroups "a" and "a/b" under `dir`. The fake mount table says that the cgroup
+ * directory `root` is mounted on `dir`.
+ */
 static void start(const char *groups, const char *root, const char *type_and_options)
 {
     char text[512];

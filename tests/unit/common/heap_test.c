@@ -9,7 +9,7 @@
 
 #define COUNT 2000
 
-/* Few distinct keys, so that there are many duplicates. */
+/* Use few distinct keys, so that there are many duplicates. */
 #define KEYS 100
 
 static struct ms_heap_node nodes[COUNT];

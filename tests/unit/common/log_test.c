@@ -287,8 +287,8 @@ Test(log, errno_survives_a_line_that_cannot_be_written)
 }
 
 /*
- * A log reader that stops reading must not block the logging process. The number of dropped lines
- * is logged later.
+ * If the process that reads the log output stops reading, logging must not block. The number of
+ * dropped lines is logged later.
  */
 Test(log, blocked_reader_does_not_block_logging, .timeout = 20)
 {

@@ -29,8 +29,8 @@ struct cluster {
     struct peers_events events[CLUSTER_NODES_MAX + 1];
     struct ms_config config; /* Configuration of every node, except for the id and --cluster. */
     /*
-     * For each node, the number of further messages that its storaged handles before on_fault is
-     * called once. 0 disables the fault.
+     * For each node, on_fault is called once after the node's storaged has handled this many more
+     * messages. 0 means that no fault is injected.
      */
     unsigned fault_countdown[CLUSTER_NODES_MAX + 1];
     void (*on_fault)(struct cluster *cluster, node_id id);
@@ -464,8 +464,8 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     world = cluster_add_world(cluster, id);
     world->config.join = 1;
     /*
-     * Give the node a new data directory id, which differs from the data directory id of any
-     * earlier member with this node id.
+     * Give the node a new data directory id, so that it is distinct from any earlier member with
+     * this node id.
      */
     world->data_dirs_lost = 1;
     for (node_id other = 1; other < id; other++) {
@@ -609,7 +609,8 @@ static inline uint64_t cluster_propose(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster->worlds[id];
 
-    world->next_op += 1000 * id; /* Keep the command numbers distinct across nodes. */
+    /* Offset the sequence numbers, so that no two nodes use the same number. */
+    world->next_op += 1000 * id;
     cr_assert(api_propose_sized(world, 0, FIXTURE_COMMAND_BYTES));
     return world->next_op - 1;
 }

@@ -1,6 +1,6 @@
 /*
- * Tests when the leader raises the cluster version, and that nothing enters the log or is skipped
- * that the members do not understand.
+ * Tests when the leader raises the cluster version. Also tests that an entry which the members do
+ * not understand is never added to the log and never skipped.
  */
 #include "raftd/cluster_version.h"
 

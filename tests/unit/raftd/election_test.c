@@ -1,5 +1,6 @@
 /*
- * Tests early campaigns, and leader changes after a leader was deposed or restarted.
+ * Tests campaigns that start before the election timeout, and leader changes after a leader was
+ * deposed or restarted.
  */
 #include "tests/unit/raftd/cluster_fixture.h"
 
@@ -78,7 +79,10 @@ Test(election, false_absence_report_causes_no_election)
     cluster_destroy(cluster);
 }
 
-/* Leader leases require that followers wait for the full election timeout. */
+/*
+ * With leader leases, followers must wait for the full election timeout even if they know that the
+ * leader is down.
+ */
 Test(election, lease_reads_keep_the_timeout)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_LEASE);

@@ -23,7 +23,10 @@ struct fake_control {
     uint8_t data[PEERS_CONTROL_BYTES_MAX];
 };
 
-/* One event that the node sent on a snapshot transfer: an offer, a frame or an abort. */
+/*
+ * One event that the node sent during a snapshot transfer: an offer to send a snapshot, a protocol
+ * frame, or an abort.
+ */
 struct fake_transfer {
     peers_transfer transfer;
     /*
@@ -31,7 +34,7 @@ struct fake_transfer {
      * the snapshot.
      */
     struct raft_message offer;
-    uint64_t size_bytes; /* Snapshot size, for an offer. */
+    uint64_t size_bytes; /* If the event is a snapshot offer, the size of the snapshot. */
     bool aborted;        /* True if the event is an abort. */
     /*
      * The frame without its data, so frame.data is NULL. Every data byte had the value stored in
@@ -117,7 +120,10 @@ static inline int network_set_members(struct peers *peers, const struct peers_me
     return MS_OK;
 }
 
-/* Does nothing, because the fake has no connections to revalidate. */
+/*
+ * Does nothing, because the fake network has no real connections whose peers could be checked
+ * again.
+ */
 static inline void network_revalidate(struct peers *peers)
 {
     (void)peers;

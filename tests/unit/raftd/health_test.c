@@ -78,8 +78,9 @@ Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
 
     world_settle(cluster->worlds[1]);
     /*
-     * Stop the leader from applying entries. The leader can then register the data directory id of
-     * at most one member in the membership.
+     * Stop the leader from applying entries. Recording a member's data directory id is a membership
+     * change, and only one change can be pending. The leader can therefore record the id of at most
+     * one member.
      */
     cluster->slow_apply[1] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);

@@ -1,6 +1,7 @@
 /*
- * Tests how raftd collects the history holds of its peers. tests/system/history_test.c covers the
- * exchange between real members.
+ * Tests how raftd collects history holds from its peers. A hold is the oldest revision that a
+ * member's readers still need. tests/system/history_test.c covers the exchange of holds between
+ * real members.
  */
 #include "raftd/history_holds.h"
 

@@ -4,7 +4,8 @@
  * Two apids send commands while storaged writes and applies in small steps. storaged crashes before
  * or after acknowledging its work, and raftd is destroyed and recreated. The fake storaged checks
  * every message (see fake_store.h). At the end, all entries must be applied, and each apid's
- * commands must be in the log once and in order. A command may be missing only if raftd crashed.
+ * commands must be in the log once and in order. A command is allowed to be missing only if raftd
+ * crashed.
  */
 #include <time.h>
 

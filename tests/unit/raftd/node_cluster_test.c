@@ -42,8 +42,8 @@ static void write_one_each(struct cluster *cluster)
 }
 
 /*
- * The bootstrap entries add the members one by one. A member's client URLs may arrive before the
- * entry that adds the member is applied. The URLs must not be lost in that case.
+ * The bootstrap entries add the members one by one, so a member's client URLs can arrive before the
+ * entry that adds the member is applied. Those URLs must not be lost.
  */
 Test(node_cluster, initial_members_learn_all_client_urls)
 {
@@ -369,7 +369,7 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 
 /*
  * A read on a node with a full disk must get a response, even if so many entries are unapplied that
- * raftd is using backpressure.
+ * raftd would normally stop reading requests from apid.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {

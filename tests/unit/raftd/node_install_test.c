@@ -142,7 +142,8 @@ Test(node_install, storaged_of_the_sender_dies_at_any_step)
 }
 
 /*
- * Entries that are waiting to be applied are covered by the snapshot and must not be applied again.
+ * If a snapshot covers entries that are still waiting to be applied, those entries must not be
+ * applied.
  */
 Test(node_install, snapshot_supersedes_pending_membership_changes)
 {

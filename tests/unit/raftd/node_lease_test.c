@@ -15,8 +15,8 @@ static struct cluster *create(void)
     }
     cr_assert_eq(cluster_await_leader(cluster), 1);
     /*
-     * Wait until the ids of all members' data directories are registered in the membership. Each
-     * registration is a membership change, which revokes the leader lease.
+     * Wait until the leader has recorded each member's data directory id in the membership.
+     * Recording an id is a membership change, which revokes the leader lease.
      */
     cluster_tick(cluster, 5);
     return cluster;
@@ -28,8 +28,8 @@ static bool has_lease(const struct cluster *cluster, node_id id)
 }
 
 /*
- * Asserts that no node holding a leader lease has been superseded by another leader. All nodes in
- * the test share one clock.
+ * Asserts that no node holds a leader lease while a newer leader exists. All nodes in the test
+ * share one clock.
  */
 static void check_leases(const struct cluster *cluster)
 {
@@ -127,8 +127,8 @@ Test(node_lease, voters_without_lease_reads_grant_no_lease)
 }
 
 /*
- * A restarted follower does not remember its promise not to vote during the leader's lease, but
- * must still keep that promise.
+ * A follower promises not to vote during the leader's lease. A restarted follower does not remember
+ * that promise, but must still keep it.
  */
 Test(node_lease, restarted_follower_honors_guarantee)
 {
@@ -150,8 +150,8 @@ Test(node_lease, restarted_follower_honors_guarantee)
 
 /*
  * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. Normally, node
- * 2's Raft core ignores vote requests in order to protect the leader's lease. The rejection moves
- * node 2 to a later term, which ends that protection.
+ * 2's Raft core ignores vote requests while the leader's lease is valid. The rejection moves node 2
+ * to a later term, in which the core no longer ignores them.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -308,7 +308,10 @@ static void restart_before_first_append(unsigned ticks)
     cluster->worlds[2]->first_start = true;
     cluster_start_node(cluster, 2);
     cluster_settle(cluster);
-    /* Simulate "connection refused" from a firewall, so that node 2 does not wait for node 1. */
+    /*
+     * Simulate a firewall that rejects node 2's connection to node 1. Node 2 then considers node 1
+     * to be down and does not wait for it.
+     */
     cluster->events[2].node_down(cluster->events[2].ctx, 1);
     for (unsigned i = 0; i < 12; i++) {
         check_leases(cluster);
@@ -368,7 +371,10 @@ static void had_another_member(struct fake_conf *conf)
     ms_conf_state_encode(&state, conf->bytes);
 }
 
-/* A recently removed voter may still hold a leader lease that depends on this node. */
+/*
+ * A restarted sole voter must wait before it elects itself. A recently removed voter might still
+ * hold a leader lease that relies on this node not voting.
+ */
 Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
 {
     struct world *world = restart_single_node(had_another_member);

@@ -74,7 +74,7 @@ Test(node_members, new_leader_waits_for_contact_with_members)
 
 /*
  * The new member's Raft core drops ReadIndex responses until the member has applied a membership
- * that includes the leader.
+ * that includes the leader. Reads must succeed as soon as that has happened.
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
@@ -91,7 +91,10 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
     cluster_destroy(cluster);
 }
 
-/* The second node's URL may be wrong, so the first node must not depend on it yet. */
+/*
+ * The second node's URL might be wrong, so the first node's quorum must not include the second node
+ * yet.
+ */
 Test(node_members, second_voter_is_learner_until_caught_up)
 {
     struct cluster *cluster = cluster_create(1);
@@ -166,7 +169,9 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
     cluster_destroy(cluster);
 }
 
-/* After the restart, the leader has the older entries only on disk. */
+/*
+ * After the leader restarts, it must read the older entries from disk to send them to the learner.
+ */
 Test(node_members, learner_gets_entries_from_before_leader_restart)
 {
     struct cluster *cluster = cluster_create(1);
@@ -197,9 +202,9 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * A node has replaced an initial member and so far has only the first log entry. That entry lists
- * the replaced member as the sole voter. The node has the same id as that member, but must not
- * elect itself.
+ * A new node has taken over the id of an initial member, and so far has only the first log entry.
+ * That entry lists the initial member as the sole voter. The new node must not mistake itself for
+ * that voter and elect itself.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
@@ -268,7 +273,10 @@ Test(node_members, removed_follower_exits)
     cluster_destroy(cluster);
 }
 
-/* A removed node never receives the results of the proposals that it forwards. */
+/*
+ * A removed node must reject proposals, because it would never receive the results of the proposals
+ * that it forwards.
+ */
 Test(node_members, removed_follower_rejects_proposals)
 {
     struct cluster *cluster = cluster_create(3);
@@ -336,7 +344,8 @@ Test(node_members, last_voter_learns_committed_removal_from_removed_node)
     cluster->stalled[2] = true;
     cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 2);
     cluster_tick(cluster, 1);
-    cluster->stalled[1] = true; /* Node 1 has the entry but never records that it is committed. */
+    /* Node 1 has the entry that removes node 2, but never records that the entry is committed. */
+    cluster->stalled[1] = true;
     cluster->stalled[2] = false;
     cluster_tick(cluster, 5);
     cr_assert_eq(cluster->worlds[2]->removed_calls, 1);
@@ -416,8 +425,8 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 }
 
 /*
- * The raftd crash closes the connection that would have replicated this member's removal. The next
- * raftd learns of the removal when a peer rejects its connection.
+ * A raftd crash closes the connection over which this member would have received the entry that
+ * removes it. The next raftd learns of the removal when a peer rejects its connection.
  */
 Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
@@ -439,8 +448,8 @@ Test(node_members, member_learns_of_removal_after_raftd_crash)
 }
 
 /*
- * The lagging member must respond to a leader even though its own copy of the membership lacks that
- * leader's id and URL.
+ * A lagging member must respond to a leader even if the member's outdated membership does not list
+ * that leader.
  */
 Test(node_members, lagging_member_follows_leader_outside_its_membership)
 {
@@ -497,7 +506,10 @@ static void storaged_stalls(struct cluster *cluster, node_id id)
     cluster->stalled[id] = true;
 }
 
-/* The log contains the removal of an earlier member with the same id. */
+/*
+ * A new member replays a log that contains the removal of an earlier member with the same id. It
+ * must not conclude that it was removed itself.
+ */
 Test(node_members, readded_member_ignores_removal_of_predecessor)
 {
     unsigned countdown = 0;

@@ -27,7 +27,10 @@ static struct raft_progress_status progress_of(struct cluster *cluster, node_id 
     return (struct raft_progress_status){0};
 }
 
-/* Entries sent on a broken connection may be lost, so the leader must probe again. */
+/*
+ * Entries sent on a broken connection might be lost, so the leader must probe the follower's log
+ * again.
+ */
 Test(node_peers, lost_connection_is_reported_to_the_core)
 {
     struct cluster *cluster = create_with_leader_1();

@@ -161,7 +161,7 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 
 /*
  * When storaged rebuilds its state machine, it replays its log up to the commit index on the status
- * page. storaged can therefore be ahead of the entries that raftd has sent in APPLY_ENTRIES
+ * page. storaged can therefore have applied entries that raftd has not yet sent in APPLY_ENTRIES
  * messages.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)

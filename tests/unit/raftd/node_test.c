@@ -210,7 +210,10 @@ Test(node, full_disk_rejects_proposals_until_space_is_freed)
     world_destroy(world);
 }
 
-/* Commands that do not grow the store are allowed, because they can free space. */
+/*
+ * When disk space is low, commands that do not grow the store are still allowed, because they can
+ * free space.
+ */
 Test(node, low_disk_space_allows_deletes)
 {
     struct world *world = world_create_leader();

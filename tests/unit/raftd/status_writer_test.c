@@ -1,5 +1,5 @@
 /*
- * Tests the values that the status writer publishes on the status page.
+ * Tests the values that raftd writes to the status page.
  */
 #include "raftd/status_writer.h"
 
@@ -65,8 +65,8 @@ Test(status_writer, leader_publishes_full_commit_index)
 }
 
 /*
- * A follower's log may still end in entries that the leader has overwritten, so the commit index on
- * the status page must not exceed the follower's durable index.
+ * A follower's log on disk might still end in entries that the leader has overwritten. The commit
+ * index on the status page must therefore cover only entries that the follower has made durable.
  */
 Test(status_writer, follower_publishes_only_locally_durable_commit)
 {

@@ -129,7 +129,7 @@ Test(node_backup, backups_end_when_their_apid_dies)
     fixture_run_until_idle(&f);
     store_node_peer_down(f.node, &down);
     fixture_connect_apid(&f, &opened);
-    do { /* the requested snapshot may still be in progress */
+    do { /* Retry, because the snapshot that the dead apid requested might still be in progress. */
         status = read_chunk(1, 0, &payload).status;
     } while (status == MS_EFULL);
     cr_assert_eq(status, MS_OK);

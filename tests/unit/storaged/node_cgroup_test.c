@@ -10,7 +10,7 @@
 
 static struct node_fixture f;
 
-/* Stores 20 keys, and restarts the node after a crash with the given limit. */
+/* Stores 20 keys, crashes the node, and restarts it with the given cgroup memory limit. */
 static void restart_in_cgroup(uint64_t limit_bytes)
 {
     struct ms_log_state log;

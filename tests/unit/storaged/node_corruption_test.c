@@ -1,6 +1,6 @@
 /*
- * Tests log corruption on a running node. The node can discard corrupt entries that it has already
- * applied.
+ * Tests corruption of the Raft log on a running node. The node can discard corrupt entries that it
+ * has already applied.
  */
 #include <fcntl.h>
 

@@ -8,7 +8,7 @@
 #define CHUNK_BYTES        20000u
 #define LEADER_TERM        3
 
-/* A snapshot in the form in which raftd receives it from a peer. */
+/* A snapshot as raftd receives it from a peer. */
 struct shipped_snapshot {
     raft_index index;
     raft_term term;
@@ -283,8 +283,8 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
     /*
-     * The operations that the snapshot covers were sent with this apid's client id, so this apid
-     * receives their results.
+     * This apid receives the results of the operations that the snapshot covers, because those
+     * operations were sent with this apid's client id.
      */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;
@@ -472,8 +472,8 @@ Test(node_install, a_graceful_stop_during_installation_is_recoverable)
 }
 
 /*
- * A new raftd receives no report of the log state or apply state until storaged has completed the
- * snapshot installation that the old raftd started.
+ * If the old raftd started a snapshot installation, storaged completes it before sending LOG_STATE
+ * or APPLY_STATE to the new raftd.
  */
 Test(node_install, log_and_state_match_after_raftd_dies_at_any_step)
 {

@@ -1,5 +1,6 @@
 /*
- * Tests the quarantine of a diverged state, and the rebuild after a crash at each step of a repair.
+ * Tests a member whose state differs from the leader's. Covers the quarantine, in which the member
+ * stops serving, and recovery from a crash at each step of the repair.
  */
 #include <fcntl.h>
 
@@ -14,7 +15,7 @@
 enum {
     SNAPSHOT_INDEX = 6,
     LAST_INDEX = 9,
-    DIVERGED = 100, /* Offset of the key numbers in a diverged state. */
+    DIVERGED = 100, /* Number of the key that only the diverged member writes. */
     SNAPSHOT_BYTES_MAX = 1 << 16,
 };
 
@@ -44,7 +45,10 @@ static void take_snapshot(struct node_fixture *f)
     }
 }
 
-/* Applies one put and skips the other messages that a snapshot causes. */
+/*
+ * Appends and applies one put. Does not read the node's responses, because they can be mixed with
+ * messages about snapshots.
+ */
 static void put(struct node_fixture *f, uint64_t number)
 {
     fixture_append(f, number);
@@ -73,7 +77,10 @@ static const char *path_of(const char *name)
     return path;
 }
 
-/* Gives the member a state and a snapshot of its own that differ from the leader's. */
+/*
+ * Makes the member's state differ from the leader's, and has the member take a snapshot of that
+ * wrong state.
+ */
 static void diverge(void)
 {
     start(&leader);
@@ -87,7 +94,7 @@ static void diverge(void)
             take_snapshot(&leader);
         }
     }
-    /* This entry records that the previous ones are committed. */
+    /* Append one more entry, whose hard state marks the previous entries as committed. */
     fixture_append(&member, LAST_INDEX + 1);
     cr_assert_neq(hash_of(&leader), hash_of(&member));
 }
@@ -185,7 +192,7 @@ Test(node_repair, rebuild_keeps_the_log_and_can_be_repeated)
 
     diverge();
     deliver_snapshot();
-    /* The second pass follows a crash just before the quarantine ended. */
+    /* The second iteration simulates a crash just before the end of the quarantine. */
     for (int pass = 0; pass < 2; pass++) {
         restart_with(SNAPSHOT_INDEX, 1);
         cr_assert_eq(hash_of(&member), hash_of(&leader));

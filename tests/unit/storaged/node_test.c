@@ -68,8 +68,8 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
 }
 
 /*
- * Closing the link unmaps the IPC ring that holds the large value, so storaged must drop the batch
- * of entries that it has not applied yet.
+ * A malformed message makes storaged close the link, which unmaps the IPC ring that holds the large
+ * value. storaged must therefore drop the entries that it has received but not applied yet.
  */
 Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
@@ -175,8 +175,8 @@ Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
     fixture_do_put(&f, 1);
     for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
         /*
-         * The last request waits for an index that is already applied, so storaged would respond at
-         * once if it read that request.
+         * The last request waits for an index that is already applied. storaged would respond to it
+         * at once, so a missing response shows that storaged has stopped reading requests.
          */
         struct ms_wait_applied wait = {.request = i + 1,
                                        .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};
@@ -374,8 +374,8 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 
 /*
  * Appends a configuration change to the log. If `record` is true, also writes the resulting
- * configuration to the log. Otherwise, the LOG_APPEND message carries a commit index that covers
- * the change.
+ * configuration to the log. If it is false, the LOG_APPEND message instead marks the change as
+ * committed.
  */
 static void append_change(struct node_fixture *f, bool record)
 {
@@ -511,8 +511,8 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 }
 
 /*
- * The commit index in the status page counts only if the page's term equals the term of the last
- * log entry.
+ * storaged trusts the commit index in the status page only if the page's term equals the term of
+ * the last log entry.
  */
 Test(node, a_commit_index_of_another_term_is_not_applied)
 {

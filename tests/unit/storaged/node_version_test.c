@@ -1,5 +1,5 @@
 /*
- * Tests how the store node treats log entries of a later cluster version.
+ * Tests how storaged handles log entries that require a newer cluster version.
  */
 #include "common/identity_file.h"
 #include "common/version.h"

@@ -21,7 +21,7 @@ struct fake_node {
     char log_path[96];
     uint16_t port;
     int notify_fd; /* Socket that receives the node's sd_notify messages. */
-    pid_t pid;     /* 0 after the process has been reaped. */
+    pid_t pid;     /* The supervisor's pid, or 0 after the process has been reaped. */
     int pidfd;
 };
 
@@ -83,10 +83,10 @@ int64_t fake_node_worker(struct fake_node *node, const char *worker, const char 
 /* Waits until the worker has restarted at least `restarts` times and all workers are running. */
 void fake_node_wait_restarts(struct fake_node *node, const char *worker, int64_t restarts);
 
-/* Returns the log of the node and its workers. The result is valid until the next call. */
+/* Returns the log output of the node and its workers. The result is valid until the next call. */
 const char *fake_node_log(struct fake_node *node);
 
-/* Returns true if the log contains the text `part`. */
+/* Returns true if the node's log output contains the text `part`. */
 bool fake_node_log_has(struct fake_node *node, const char *part);
 
 #endif

@@ -30,10 +30,12 @@
 
 /* Member ids that trigger special behavior. Requests for any other id succeed. */
 enum fake_member {
-    FAKE_MEMBER_UNKNOWN = 404, /* Rejected, with the id in the error text. */
-    FAKE_MEMBER_SILENT = 408,  /* Never gets a response. */
-    FAKE_MEMBER_DEADLY = 410,  /* Kills raftd. */
-    FAKE_MEMBER_SELF = 499,    /* Succeeds, and reports that this node was removed. */
+    /* A request for this member is rejected, with the id in the error text. */
+    FAKE_MEMBER_UNKNOWN = 404,
+    FAKE_MEMBER_SILENT = 408, /* A request for this member never gets a response. */
+    FAKE_MEMBER_DEADLY = 410, /* A request for this member kills raftd. */
+    /* A request for this member succeeds, and reports that this node was removed. */
+    FAKE_MEMBER_SELF = 499,
 };
 
 /* The commit index reported by a fake raftd, and the contents of a fake storaged's snapshots. */

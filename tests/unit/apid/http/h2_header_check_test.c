@@ -46,8 +46,8 @@ Test(h2_header_check, ordinary_requests_are_valid)
 }
 
 /*
- * etcd clients send a URL as :authority, or a name that their resolver built from several
- * endpoints.
+ * Any text is accepted as :authority, because etcd clients send a URL there, or a name that their
+ * resolver built from several endpoints.
  */
 Test(h2_header_check, an_authority_may_be_any_text)
 {

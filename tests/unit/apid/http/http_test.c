@@ -95,8 +95,8 @@ Test(http, pipelined_responses_are_in_order)
 }
 
 /*
- * The second request does not fit into the first request's buffer. That buffer must not be moved in
- * memory, because apid needs it if the first request has to be proposed again.
+ * The second request does not fit into the first request's buffer. That buffer must not be
+ * reallocated, because apid still points into it to resend the first request's proposal.
  */
 Test(http, read_ahead_preserves_the_pending_request)
 {
@@ -164,7 +164,10 @@ Test(http, an_encoded_value_is_rejected)
     (void)close(fd);
 }
 
-/* An upgrade would let later requests bypass a proxy that inspects only HTTP/1. */
+/*
+ * The server ignores an upgrade to HTTP/2, because later requests could otherwise bypass a proxy
+ * that inspects only HTTP/1.
+ */
 Test(http, upgrade_to_http2_is_ignored)
 {
     const char *response;
@@ -315,7 +318,7 @@ Test(http, ambiguous_framing_gets_400_and_closes_the_connection)
     }
 }
 
-/* The framing check applies to every request on a connection, not only the first. */
+/* Every request on a connection is checked for an ambiguous body length, not only the first. */
 Test(http, framing_is_checked_for_every_request)
 {
     int fd;

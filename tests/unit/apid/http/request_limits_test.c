@@ -104,7 +104,7 @@ Test(request_limits, stalled_headers_get_503)
 
 /*
  * Slowly arriving request bodies are allowed to use half of the memory limit. If they use more, the
- * server rejects just enough of those requests to get back to that share.
+ * server rejects just enough of those requests to bring their memory back to half of the limit.
  */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {

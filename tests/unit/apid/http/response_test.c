@@ -34,7 +34,7 @@ static void expect_error_body(int status, const char *text, const char *body)
     cr_assert_arr_eq(response.body, body, strlen(body));
 }
 
-/* The error text may come from another node, so it can contain any bytes. */
+/* The error text can come from another node, so it can contain any bytes. */
 Test(response, arbitrary_error_text_is_escaped_as_json)
 {
     char worst[40];

@@ -276,7 +276,10 @@ Test(stream, each_send_is_one_http1_chunk)
     (void)close(fd);
 }
 
-/* libh2o's timers use the wall clock, so sending a response must not depend on those timers. */
+/*
+ * libh2o's timers use the wall clock, so they fire late if the clock is set back. Sending a
+ * response must not depend on those timers.
+ */
 Test(stream, responses_are_sent_after_the_clock_is_set_back)
 {
     struct http2_client client;
@@ -379,7 +382,10 @@ Test(stream, on_gone_reports_http1_disconnects)
     cr_assert_eq(http_connections(server), 0);
 }
 
-/* Opens a connection, sends `request` and waits until it has been dispatched as last_call. */
+/*
+ * Opens a connection, sends `request`, and waits until the request handler has stored the request
+ * in last_call.
+ */
 static int open_http1(const char *request)
 {
     const size_t before = http_open_exchanges(server);
@@ -392,7 +398,7 @@ static int open_http1(const char *request)
     return fd;
 }
 
-/* This test uses more connections than libh2o can handle each time it polls for events. */
+/* This test uses more connections than libh2o can handle in one poll for events. */
 Test(stream, many_responses_can_start_between_two_iterations)
 {
     enum {
@@ -475,7 +481,8 @@ Test(stream, drain_fails_no_request)
 }
 
 /*
- * A request that is incomplete at shutdown is reset, so the client can retry it on another member.
+ * At shutdown, the server resets the stream of an incomplete request, so that the client can retry
+ * the request on another member.
  */
 Test(stream, drain_resets_an_incomplete_request)
 {
@@ -526,7 +533,8 @@ Test(stream, closed_windows_hold_back_requests)
 }
 
 /*
- * Some clients, such as nginx, disable the HPACK dynamic table, so the server must not refer to it.
+ * Some clients, such as nginx, disable the HPACK dynamic table. The server's responses must then
+ * not refer to that table.
  */
 Test(stream, header_table_size_zero_is_supported)
 {

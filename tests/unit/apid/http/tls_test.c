@@ -251,7 +251,7 @@ Test(tls, a_bundle_cannot_be_modified)
     directory_remove();
 }
 
-/* Reading a FIFO could block forever. */
+/* A TLS file that is a FIFO is rejected, because reading it could block forever. */
 Test(tls, non_regular_files_are_rejected, .timeout = 30)
 {
     struct ms_tls_settings files;
@@ -354,7 +354,10 @@ Test(tls, certificate_changes_for_new_connections_only)
     make_certificate("b");
     files = files_of("a");
     fixture_start_tls(1000, bundle_of(&files));
-    /* This connection is accepted before the reload, but starts its handshake afterwards. */
+    /*
+     * This connection is accepted before the certificate reload, but starts its handshake
+     * afterward.
+     */
     client_create(&early);
     fixture_run_once();
     client_create(&old);
@@ -422,8 +425,8 @@ Test(tls, client_certificates_are_required)
 }
 
 /*
- * The server writes the pending request's response to a TLS session that has already failed. Other
- * clients must not be affected.
+ * The server writes the pending request's response to a TLS connection that has already failed.
+ * Other clients must not be affected.
  */
 Test(tls, invalid_record_after_a_pending_request_affects_no_other_client)
 {

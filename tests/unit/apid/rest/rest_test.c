@@ -185,8 +185,8 @@ Test(rest, full_rocksdb_store_is_reported_as_full_disk)
 }
 
 /*
- * storaged's last report about free space stays in effect after storaged dies, until the next
- * storaged process sends a new report.
+ * After storaged dies, apid keeps using its last report about free space until the next storaged
+ * process sends a new report.
  */
 Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {
@@ -489,8 +489,8 @@ Test(rest, reads_switch_to_a_new_store_epoch)
 }
 
 /*
- * If an HTTP/2 client keeps its flow control window closed, all its responses stay buffered in the
- * server.
+ * If an HTTP/2 client keeps its flow control window closed, the server has to buffer the responses
+ * for that client. The memory for those responses must be bounded.
  */
 Test(rest, unread_responses_are_bounded)
 {

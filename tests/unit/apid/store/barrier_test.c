@@ -1,6 +1,6 @@
 /*
- * Tests the read barrier: what a read waits for, when it may proceed, and how worker restarts
- * affect waiting reads.
+ * Tests the read barrier, which delays a read until the store is recent enough. Covers what a read
+ * waits for, when it can proceed, and how worker restarts affect waiting reads.
  */
 #include "apid/store/barrier.h"
 
@@ -130,7 +130,8 @@ static void arrive(size_t i, bool serializable)
 }
 
 /*
- * A read that exceeds the budget for reads per event loop iteration is served in a later iteration.
+ * Each event loop iteration serves only a limited amount of reads. A read beyond that limit is
+ * served in a later iteration.
  */
 Test(barrier, reads_wait_when_the_budget_is_used_up)
 {
@@ -187,9 +188,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * Reads must first wait for a minimum applied index, but the read barrier checks that minimum
-     * only until it has been reached once. The test lowers the applied index to show this. In
-     * practice, the applied index never decreases.
+     * Reads wait for the minimum applied index that storaged has reported. Once that minimum has
+     * been reached, the read barrier does not check it again. The test shows this by lowering the
+     * applied index, which never happens in production.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -223,7 +224,10 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     arrive(1, false);
     cr_assert(world.served[1]);
     world.status.member_count = 1;
-    /* A node that is the only member acknowledges writes only after applying them. */
+    /*
+     * A node that is the only member has applied every acknowledged write, so its reads do not wait
+     * for the commit index.
+     */
     world.status.commit = 12;
     arrive(2, false);
     cr_assert(world.served[2]);
@@ -279,8 +283,8 @@ Test(barrier, one_read_index_serves_all_earlier_reads)
     arrive(1, false);
     barrier_pump(&world.barrier);
     /*
-     * This read arrives after READ_INDEX was sent, so the read index in the response may be too old
-     * for this read.
+     * This read arrives after READ_INDEX was sent, so the read index in the response might be too
+     * old for this read.
      */
     arrive(2, false);
     barrier_pump(&world.barrier);
@@ -430,7 +434,11 @@ static void world_start_waiting(enum ms_read_mode mode)
 {
     world_start(mode);
     world.barrier.port.store_waits = true;
-    world.applied = 0; /* The applied index is unused when store_waits is set. */
+    /*
+     * The read barrier ignores the applied index, because storaged itself waits for each read's
+     * index.
+     */
+    world.applied = 0;
 }
 
 Test(barrier, waiting_store_receives_the_index)

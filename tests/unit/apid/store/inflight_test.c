@@ -1,6 +1,6 @@
 /*
- * Tests the table of in-flight operations: sequence numbers, the acknowledgment watermark and
- * resending.
+ * Tests the table of in-flight operations: sequence numbers, resending, and the sequence number
+ * below which all results are acknowledged.
  */
 #include "apid/store/inflight.h"
 
@@ -150,8 +150,8 @@ Test(inflight, old_operations_are_resent_after_unsent_ones)
 }
 
 /*
- * An operation may have been proposed several times. If one copy of the proposal is rejected,
- * another copy may still have been applied.
+ * An operation can be proposed several times. If one copy of the proposal is rejected, another copy
+ * might still have been applied.
  */
 Test(inflight, operation_is_rejected_only_with_its_last_copy)
 {

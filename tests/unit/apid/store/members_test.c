@@ -136,7 +136,7 @@ Test(members, invalid_request_is_not_sent_to_raftd)
 }
 
 /*
- * The raftd that died may have forwarded the membership request to the leader, so resending the
+ * The raftd that died might have forwarded the membership request to the leader, so resending the
  * request could apply the change twice.
  */
 Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)

@@ -32,7 +32,9 @@ Test(proposals, pending_proposal_is_resent_with_the_same_id)
     (void)close(fd);
 }
 
-/* The first copy of the proposal went to a raftd that died, so that copy may be in the log. */
+/*
+ * The first copy of the proposal went to a raftd that died, so that copy might be in the Raft log.
+ */
 Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
 {
     struct ms_command command;
@@ -74,7 +76,8 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
     fixture_link_raftd();
     id = fixture_expect_proposal("/a", &command);
     fixture_reject(id, MS_REJECTED_NO_LEADER);
-    lose_proposals(); /* a leader is known again */
+    /* Simulate that a leader is known again, which makes apid resend the proposal. */
+    lose_proposals();
     (void)fixture_expect_proposal("/a", &command);
     fixture_apply(id, MS_RESULT_OK, 5);
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 204");

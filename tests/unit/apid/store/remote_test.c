@@ -244,7 +244,8 @@ Test(remote, responses_may_arrive_in_any_order)
 }
 
 /*
- * Pending reads are resent once the new storaged has reported the minimum applied index for reads.
+ * Pending reads are resent once the new storaged has reported the applied index that it must reach
+ * before it serves reads.
  */
 Test(remote, reads_survive_a_storaged_restart)
 {
@@ -435,7 +436,10 @@ Test(remote, a_scan_may_run_until_a_longer_client_deadline)
     patient = start_range("1H");
     expect_list(&listing);
     cr_assert_gt(listing.read.deadline_ns, ms_clock_add_ms(ms_clock_now(), 3000000).ns);
-    /* A later read reaches its own deadline, which is also beyond the request timeout. */
+    /*
+     * A second read times out at its client's deadline of 100 ms, which is also longer than the
+     * server's request timeout.
+     */
     fd = start_range("100m");
     cr_assert_not_null(strstr(fixture_receive(fd, false), "context deadline exceeded"));
     respond_list(&listing, "d", "", 0);
@@ -448,7 +452,10 @@ Test(remote, a_scan_may_run_until_a_longer_client_deadline)
 
 Test(remote, malformed_results_are_rejected)
 {
-    /* Each row overwrites one 32-bit field of a valid result (common/kv/result.h). */
+    /*
+     * Each row corrupts a valid result by overwriting one 32-bit field. See common/kv/result.h for
+     * the layout.
+     */
     static const struct {
         size_t offset;
         uint32_t value;

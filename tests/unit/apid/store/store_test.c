@@ -1,5 +1,5 @@
 /*
- * Tests the store's API directly, with the test acting as raftd and storaged.
+ * Tests apid's store module through its API, with the test acting as raftd and storaged.
  */
 #include "apid/store/store.h"
 
@@ -16,7 +16,7 @@ struct outcome {
     struct ms_op_result op;
     char first[64]; /* the value of the first returned key */
     uint64_t ttl_s;
-    /* Another store call that this call's `done` callback cancels, or NULL. */
+    /* Another store call to cancel from this call's `done` callback, or NULL. */
     struct store_call *cancels;
 };
 
@@ -353,7 +353,10 @@ Test(store, running_out_of_memory_fails_only_the_read)
     store_read(store, &req);
     request = expect_read(&tree, data);
     send_first_parts(request, &body);
-    /* Put the reassembly buffer into the state that a failed allocation leaves behind. */
+    /*
+     * Put the buffer that reassembles a long result into the state that a failed allocation leaves
+     * behind.
+     */
     incoming = &store->storaged.link.transfers[MS_IPC_STORE_RESULT & 0xff].incoming;
     free(incoming->data);
     *incoming = (struct ms_reassembly){.used_bytes = incoming->used_bytes};
@@ -441,7 +444,7 @@ Test(store, explicit_compacted_revision_is_reported)
 
 /* ---- leases ---------------------------------------------------------------------------------- */
 
-/* Lease reads go to storaged even with the memory engine. */
+/* apid sends reads of lease information to storaged, even with the memory engine. */
 Test(store, lease_reads_pass_the_read_barrier)
 {
     const struct ms_control_peer_down down = {.role = MS_ROLE_STORAGED, .end = MS_END_KILLED};
@@ -473,7 +476,11 @@ Test(store, lease_reads_pass_the_read_barrier)
         cr_assert_eq(lease_request.kind, MS_STORE_READ_LEASES);
         cr_assert_eq(lease_request.leases.lease, 9);
         cr_assert_eq(lease_request.index, MEMORY_APPLIED);
-        if (i == 0) { /* After a storaged restart, the read must pass the read barrier again. */
+        /*
+         * After a storaged restart, the read must again wait until the store is recent enough (the
+         * read barrier).
+         */
+        if (i == 0) {
             store_on_peer_down(fixture.apid.store, &down);
             fixture_link_storaged();
             fixture_open_store(1, 0);
@@ -527,8 +534,8 @@ Test(store, done_may_cancel_a_read_released_at_the_same_time)
 }
 
 /*
- * When one call completes, an API front end may close the whole connection, which cancels the
- * connection's other calls.
+ * When one store call completes, its callback might close the whole client connection, which
+ * cancels the connection's other calls.
  */
 Test(store, done_may_cancel_the_call_that_is_next)
 {

@@ -1,6 +1,6 @@
 /*
- * Tests the watch hub against a fake store. The events that each watch receives are compared with
- * the store's full history.
+ * Tests the watch hub, which distributes events to all of an apid's watches. The events that each
+ * watch receives are compared with the full history of a fake store.
  */
 #include "apid/watch/private.h"
 #include "tests/seed.h"
@@ -9,7 +9,8 @@
 #define WATCHES 60
 #define STREAMS 6
 #define KEYS    20
-#define QUIET   50 /* Number of idle loop iterations after which no more messages are expected. */
+/* After this many idle event loop iterations, the test expects no more messages. */
+#define QUIET 50
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
@@ -24,7 +25,7 @@ struct client {
 };
 
 struct tracked {
-    struct client *client; /* NULL if this slot has no watch. */
+    struct client *client; /* The client that owns the watch, or NULL if this slot has no watch. */
     int64_t id;
     struct ms_key_range range;
     char key[12];
@@ -33,9 +34,13 @@ struct tracked {
     unsigned flags;
     bool allows_fragments;
     unsigned fragments; /* Number of non-final fragments received. */
-    /* Position, in the store's history, of the next change to compare with this watch's events. */
+    /*
+     * Array index, in the fake store's history, of the next change to compare with this watch's
+     * events.
+     */
     size_t at;
-    uint64_t compacted; /* The compaction revision that canceled the watch, or 0. */
+    /* The compact revision that was reported when the watch was canceled, or 0. */
+    uint64_t compacted;
 };
 
 static struct client clients[STREAMS];
@@ -117,7 +122,10 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     struct tracked *tracked = find_tracked(ctx, id);
 
     message_count++;
-    /* The events at the compact revision have lost their previous values. */
+    /*
+     * Compaction removes the previous values of the events at the compact revision. A watch that
+     * starts there and requests previous values is therefore told to restart one revision later.
+     */
     cr_assert_eq(compact_revision,
                  fake.compact_revision + (tracked->from == fake.compact_revision &&
                                           (tracked->flags & WATCH_PREV_KV) != 0));

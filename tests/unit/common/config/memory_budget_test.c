@@ -1,5 +1,5 @@
 /*
- * Tests how the memory limit of a cgroup is divided.
+ * Tests how a cgroup's memory limit is divided among the parts of a node.
  */
 #include "common/config/memory_budget.h"
 

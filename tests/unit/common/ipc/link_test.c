@@ -1,6 +1,6 @@
 /*
- * Tests that a link delivers valid messages, rejects invalid messages, and signals the other end's
- * doorbell (an eventfd) only when that end is waiting.
+ * Tests that an IPC link delivers valid messages and rejects invalid ones. Also tests that the link
+ * wakes the other end through its eventfd (the doorbell) only when that end is waiting.
  */
 #include "common/ipc/link.h"
 
@@ -266,8 +266,8 @@ Test(link, corrupt_ring_is_reported)
 /* ---- doorbells ----------------------------------------------------------------------------- */
 
 /*
- * Flushes both ends of the link once, because the first flush after attaching to a link always
- * checks the wakeup flags.
+ * Flushes both ends of the link once. The first flush after attaching to a link is a special case
+ * that always checks whether the other end needs a wakeup.
  */
 static void settle(struct link_fixture *f)
 {
@@ -309,8 +309,8 @@ static int events_of(int epoll_fd)
 }
 
 /*
- * This test also checks ms_link_unwatch(), which is needed because the other end of the link keeps
- * the doorbell eventfd open.
+ * This test also checks ms_link_unwatch(). Closing the wakeup eventfd would not be enough to stop
+ * watching it, because the other end of the link keeps the eventfd open.
  */
 Test(link, watched_doorbell_is_edge_triggered)
 {

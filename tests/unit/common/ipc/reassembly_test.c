@@ -103,10 +103,7 @@ Test(reassembly, new_payload_replaces_an_abandoned_one)
     fini(&f);
 }
 
-/*
- * The parts of two payloads alternate in the ring. Both payloads must arrive, and neither must
- * cause the other to be discarded.
- */
+/* The parts of two payloads alternate in the ring. Both payloads must arrive intact. */
 Test(reassembly, payloads_of_different_types_are_independent)
 {
     static const enum ms_ipc_type types[] = {MS_IPC_STORE_RESULT, MS_IPC_APPLY_RESULT};

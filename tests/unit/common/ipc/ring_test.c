@@ -24,7 +24,7 @@ struct ring_fixture {
     int fd;
     struct ms_ring producer;
     struct ms_ring consumer;
-    struct ms_ring_region *region; /* the shared header, which the tests corrupt */
+    struct ms_ring_region *region; /* the ring's header in shared memory, which the tests corrupt */
 };
 
 static int create_ring(void)
@@ -272,8 +272,8 @@ Test(ring, waiting_producer_is_woken_once)
 
     ring_fixture_init(&f);
     /*
-     * The first call to ms_ring_producer_waits() after attaching to a ring always checks the wakeup
-     * flag, so make that call now.
+     * The first call to ms_ring_producer_waits() after attaching to a ring is a special case that
+     * always checks the wakeup flag. Make that call now, before the actual test.
      */
     (void)ms_ring_producer_waits(&f.consumer);
     while (push(&f.producer, 100, n) == MS_OK) {
@@ -333,7 +333,7 @@ Test(ring, no_wakeup_without_progress)
 }
 
 /*
- * The previous producer may have died after adding a record to the ring but before waking the
+ * The previous producer might have died after adding a record to the ring but before waking the
  * consumer.
  */
 Test(ring, new_producer_sends_a_missed_wakeup)
@@ -524,7 +524,7 @@ Test(ring, descriptor_may_be_closed_once_attached_and_detach_is_repeatable)
 #define STRESS_TIMEOUT_MS 20000
 
 /*
- * Waits until the doorbell eventfd is signaled. Returns false on timeout, which indicates a lost
+ * Waits until the wakeup eventfd is signaled. Returns false on timeout, which indicates a lost
  * wakeup.
  */
 static bool wait_doorbell(int fd)

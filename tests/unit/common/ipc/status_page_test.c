@@ -104,7 +104,7 @@ Test(status_page, commit_index_never_decreases)
 
     page_fixture_init(&f);
     ms_status_page_write(f.writer, &status, false);
-    status.commit = 8; /* a restarted raftd may know a lower commit index */
+    status.commit = 8; /* A restarted raftd might report a lower commit index. */
     ms_status_page_write(f.writer, &status, false);
     cr_assert_eq(ms_status_page_commit(f.reader), 10);
     page_fixture_fini(&f);
@@ -182,7 +182,7 @@ Test(status_page, concurrent_reads_are_consistent)
         struct ms_raft_status out;
 
         if (ms_status_page_read(f.reader, true, &out) != MS_OK) {
-            continue; /* the writer was preempted during a write */
+            continue; /* The read failed because the writer was preempted during a write. */
         }
         reads++;
         cr_assert_eq(out.self, out.last_index);

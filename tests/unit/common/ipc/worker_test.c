@@ -169,7 +169,10 @@ static void create_worker(struct seen *seen)
     ms_worker_set_handlers(seen->worker, &all_handlers, seen);
 }
 
-/* A worker that handles every message without checking the event counts. */
+/*
+ * A worker that handles every message but does not check how many messages of each type it
+ * received.
+ */
 static void basic_worker(void)
 {
     struct seen seen;
@@ -192,7 +195,7 @@ static void fork_worker(struct worker_fixture *f, void (*body)(void))
     if (f->pid == 0) {
         /*
          * Duplicate the descriptor to a higher number first, because either end of the socket pair
-         * may already have the number MS_FD_CONTROL.
+         * might already have the number MS_FD_CONTROL.
          */
         int own = fcntl(fds[1], F_DUPFD_CLOEXEC, MS_FD_CONTROL + 1);
 
@@ -587,7 +590,7 @@ static void check_without_handlers(void)
         wait_readable(ms_worker_fd(seen.worker));
         ms_worker_dispatch(seen.worker);
     }
-    /* Check that the descriptors which no handler took were closed. */
+    /* Check that every received descriptor was closed unless a handler took ownership of it. */
     expect(dup(STDERR_FILENO) == first_free);
 }
 
@@ -670,8 +673,8 @@ Test(worker, exits_on_protocol_violation)
 }
 
 /*
- * Killing the supervisor must kill its worker, even if the worker is suspended. The pipe's write
- * end stays open while either process is alive.
+ * Killing the supervisor must kill its worker, even if the worker is suspended. The test detects
+ * this through a pipe whose write end stays open while either process is alive.
  */
 Test(worker, worker_dies_with_its_supervisor)
 {

@@ -304,7 +304,7 @@ Test(command, kind_must_match_format)
     data[1] = MS_COMMAND_KIND_MAX + 1;
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
     data[1] = MS_COMMAND_LEASE_RENEW;
-    data[32] = 1; /* a nonzero revision is invalid in format 2 */
+    data[32] = 1; /* Set the revision field, which must be zero in command format 2. */
     cr_assert_eq(ms_command_decode(data, sizeof(data), &out), MS_ECORRUPT);
 }
 

@@ -1,5 +1,5 @@
 /*
- * Tests the lookup and replacement rules of the count cache.
+ * Tests the lookup and replacement rules of the cache that stores the number of keys in a range.
  */
 #include "common/kv/count_cache.h"
 

@@ -19,8 +19,8 @@ struct fake_kv_reader {
     struct ms_change changes[FAKE_CHANGES_MAX];
     uint64_t revision;
     uint64_t compact_revision;
-    size_t visits; /* number of keys that the walks have visited */
-    size_t walks;  /* number of walk calls so far */
+    size_t visits; /* number of keys that all calls to fake_walk() have visited */
+    size_t walks;  /* number of calls to fake_walk() so far */
 };
 
 /* Appends a put or a tombstone at the next revision. */

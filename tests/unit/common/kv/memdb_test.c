@@ -371,8 +371,9 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
 }
 
 /*
- * Builds the records of a long key by hand. The index database gets a marker record with the start
- * of the key. The marker points to a "branch", whose entry holds the rest of the key.
+ * Builds the records of a long key by hand. Such a key is stored in two parts. A marker record in
+ * the index database holds the start of the key, and points to a "branch" whose entry holds the
+ * rest.
  */
 Test(memdb, long_keys_are_stored_in_branches)
 {
@@ -394,7 +395,10 @@ Test(memdb, long_keys_are_stored_in_branches)
     part[510] = 0;
     rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
-    /* The branch entry is the branch id followed by the remaining 90 key bytes. */
+    /*
+     * The key of the branch entry is the branch id followed by the remaining 90 bytes of the long
+     * key.
+     */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);
     put_rev(&f, f.handles.branches, part, 98, 3, false);
@@ -472,8 +476,8 @@ Test(memdb, corrupt_records_are_detected)
 }
 
 /*
- * A branch holds the rest of a long key. Reading an empty or cyclic branch must return an error
- * rather than crash or loop.
+ * A branch stores the part of a long key that does not fit in an LMDB key. Reading an empty or
+ * cyclic branch must return an error rather than crash or loop.
  */
 Test(memdb, corrupt_branches_are_detected)
 {

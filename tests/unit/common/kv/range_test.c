@@ -43,8 +43,8 @@ static struct ms_range_summary expect(const struct ms_op *op, const char *keys, 
 }
 
 /*
- * Builds the data set used for the responses recorded from etcd: five keys, with the third updated
- * once.
+ * Builds the data set with which etcd's responses were recorded. It has five keys, and the third
+ * key is updated once.
  */
 static void fill(void)
 {

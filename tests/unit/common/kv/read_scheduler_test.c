@@ -1,6 +1,6 @@
 /*
- * Tests the scheduling order of long reads, their restart after a history compaction, and the work
- * that sorted and paginated reads cause.
+ * Tests the scheduling order of long reads, and their restart after a history compaction. Also
+ * checks how much work sorted and paginated reads take.
  */
 #include "common/kv/read_scheduler.h"
 
@@ -87,7 +87,9 @@ Test(read_scheduler, large_sorted_read_scans_once_and_emits_in_steps)
     cr_assert_eq(revision, fake.revision);
     ms_read_scheduler_remove(&scheduler, reads);
 
-    /* A read that is canceled while it emits must free the rest of its sort buffer. */
+    /*
+     * If a sorted read is canceled while it is writing its result, its sort buffer must be freed.
+     */
     ms_read_scheduler_add(&scheduler, reads, &op);
     while (reads->result.used < sizeof(value)) {
         cr_assert_eq(ms_read_scheduler_step(&scheduler, reads, &kv_reader), MS_EAGAIN);
@@ -96,7 +98,7 @@ Test(read_scheduler, large_sorted_read_scans_once_and_emits_in_steps)
     cr_assert_eq(scheduler.held_bytes, 0);
 }
 
-/* Runs an operation inline, or in steps if it exceeds the inline budget. */
+/* Runs a read operation at once if it is small enough, or otherwise in several steps. */
 static void read_scheduled(const struct ms_op *op, struct ms_result_writer *body)
 {
     const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
@@ -119,13 +121,14 @@ static void read_scheduled(const struct ms_op *op, struct ms_result_writer *body
 struct listing {
     struct ms_range_filter filter;
     uint64_t revision;
-    bool repeats_last_key;        /* a page starts at the last key of the previous page */
-    void (*between)(size_t page); /* changes the store after each page; may be NULL */
+    /* if true, each page starts at the last key of the previous page */
+    bool repeats_last_key;
+    void (*between)(size_t page); /* callback that changes the store after each page, or NULL */
 };
 
 /*
- * Lists all keys in pages, and compares each page with a read that has no count cache. Returns the
- * number of keys that the listing visited.
+ * Lists all keys in pages, and compares each page with the result of a read that does not use
+ * cached key counts. Returns the number of keys that the listing visited.
  */
 static size_t list_in_pages(const struct listing *listing)
 {
@@ -167,7 +170,10 @@ static size_t list_in_pages(const struct listing *listing)
     return visits;
 }
 
-/* Creates, updates and deletes keys inside and outside the rest of the range. */
+/*
+ * Creates, updates and deletes keys between two pages. Some of the keys are in the part of the
+ * range that has not been listed yet, and some are outside it.
+ */
 static void write_keys(size_t page)
 {
     static char added[KEYS][16];
@@ -182,7 +188,10 @@ static void write_keys(size_t page)
     fake_put(&fake, "l", "after the range");
 }
 
-/* Makes the history between two pages too long to be worth reading. */
+/*
+ * Writes so much history between two pages that the cached key count cannot be updated from that
+ * history. The keys must then be counted again.
+ */
 static void write_too_much(size_t page)
 {
     static uint8_t value[4 << 20];

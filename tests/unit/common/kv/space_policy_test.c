@@ -1,5 +1,5 @@
 /*
- * Tests which commands count as growing the store.
+ * Tests which commands are treated as increasing the store's size.
  */
 #include "common/kv/space_policy.h"
 

@@ -25,7 +25,7 @@ static int add(struct proposals *proposals, struct api_client_ref from, uint64_t
     if (rc == MS_OK) {
         proposals_add(proposals, from, &propose, len_bytes);
     }
-    free(command); /* The batch has its own copy. */
+    free(command); /* The proposal batch has its own copy of the command. */
     return rc;
 }
 

@@ -52,8 +52,8 @@ Test(read_queue, later_result_completes_earlier_requests)
 }
 
 /*
- * raftd can issue a read request of its own. Such a request completes like any other, but is queued
- * only once even if it is issued twice.
+ * raftd can request a read index for its own use. Such a request completes like an apid's request,
+ * but is queued only once even if it is issued twice.
  */
 Test(read_queue, local_request_stores_read_index)
 {

@@ -19,8 +19,8 @@
 #define FIXTURE_READS_MAX   64
 
 /*
- * State of the test allocator. If `countdown` is zero or more, that many further allocations
- * succeed and later allocations fail. A negative value disables failures.
+ * State of the test allocator. After `countdown` more allocations, all allocations fail. A negative
+ * `countdown` disables failures.
  */
 struct fixture_memory {
     long live;
@@ -69,8 +69,9 @@ struct fixture_node {
     raft_index applied;
     struct raft_read_state reads[FIXTURE_READS_MAX];
     size_t read_count;
-    bool fetch;                   /* If true, the storage callback for entries returns MS_EAGAIN. */
-    struct raft_message work[64]; /* Pending storage messages, oldest first. */
+    bool fetch; /* If true, the storage callback for entries returns MS_EAGAIN. */
+    /* Pending MsgStorageAppend and MsgStorageApply messages, oldest first. */
+    struct raft_message work[64];
     size_t work_count;
 };
 
@@ -80,7 +81,10 @@ struct fixture {
     struct raft_message queue[FIXTURE_QUEUE_MAX];
     size_t queued;
     uint64_t seed;
-    /* If true, storage messages stay queued until the test calls fixture_work(). */
+    /*
+     * If true, MsgStorageAppend and MsgStorageApply messages stay queued until the test calls
+     * fixture_work().
+     */
     bool hold_storage;
     void (*applied)(struct fixture *f, struct fixture_node *node, const struct raft_entry *entry);
     /* Indexed by sender and recipient. True if that link drops messages. */
@@ -358,7 +362,7 @@ static inline void fixture_apply(struct fixture *f, struct fixture_node *node,
     }
 }
 
-/* Processes a node's oldest storage message. Returns false if there is none. */
+/* Processes a node's oldest MsgStorageAppend or MsgStorageApply. Returns false if there is none. */
 static inline bool fixture_work(struct fixture *f, struct fixture_node *node)
 {
     struct raft_message message;

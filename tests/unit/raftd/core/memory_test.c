@@ -1,6 +1,6 @@
 /*
- * Tests that any allocation in the Raft core may fail, that the failure leaves the core unchanged,
- * and that the failed call can be retried.
+ * Tests allocation failures at every point in the Raft core. A failure must leave the core
+ * unchanged, and the failed call must be retryable.
  */
 #include "raftd/core/core.h"
 #include "tests/unit/raftd/core/fixture.h"
@@ -53,9 +53,9 @@ static struct node_state capture_state(const struct raft *raft)
 }
 
 /*
- * Calls `event`, which makes one call into the Raft core of node 1. The first attempt fails the
- * first allocation, the second attempt fails the second allocation, and so on until `event`
- * succeeds. Checks that each failure leaves the node unchanged. Returns the number of failures.
+ * Repeats `event`, which makes one call into the Raft core of node 1, until the call succeeds. In
+ * the nth attempt, the nth allocation is made to fail. Checks that each failure leaves the node
+ * unchanged. Returns the number of failures.
  */
 static unsigned retry_with_failures(int (*event)(void *arg), void *arg)
 {
@@ -135,7 +135,7 @@ static int do_advance(void *arg)
     return raft_advance(f.nodes[0].raft);
 }
 
-/* Processes node 1's pending work, failing each allocation once. */
+/* Processes node 1's pending work, and makes each allocation fail once. */
 static unsigned process_ready_with_failures(void)
 {
     struct fixture_node *node = &f.nodes[0];
@@ -279,7 +279,11 @@ Test(raft_memory, failed_conflict_resolution_keeps_the_old_entries)
     f.nodes[0].options.async_storage = true;
     fixture_start_all(&f);
     cr_assert_gt(retry_with_failures(do_step, &message), 0);
-    fixture_flush(&f, 1); /* Storage now holds a slice of the unstable entries. */
+    /*
+     * After this call, a pending storage write refers to the Raft core's unstable (not yet durable)
+     * entries.
+     */
+    fixture_flush(&f, 1);
     message = (struct raft_message){.type = RAFT_MSG_APP,
                                     .to = 1,
                                     .from = 3,
@@ -336,8 +340,8 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
         fixture_flush(&f, 3);
     }
     /*
-     * Make another call into the Raft core first, so that the call under test does not need to
-     * reserve more memory.
+     * Make another call into the Raft core first. Memory that the core reserves in advance is then
+     * already allocated when the call under test runs.
      */
     cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     /*

@@ -89,7 +89,7 @@ static void random_change(struct fixture_node *node)
     if (change.count == 1) {
         change.transition = RAFT_TRANSITION_AUTO;
     }
-    /* Ignore the result, because the Raft core may drop the proposal. */
+    /* Ignore errors, because the Raft core is allowed to drop the proposal. */
     (void)raft_propose_conf_change(node->raft, &change);
 }
 
@@ -164,7 +164,7 @@ static void propose_something(struct fixture_node *node)
 
     cr_assert_lt(next_byte, sizeof(bytes));
     next_byte++;
-    /* Ignore the result, because the Raft core may drop the proposal. */
+    /* Ignore errors, because the Raft core is allowed to drop the proposal. */
     (void)raft_propose(node->raft, &entry, 1);
 }
 
@@ -321,8 +321,8 @@ static void run_again(const struct regression *runs, size_t count)
 }
 
 /*
- * Regression test for a cluster that could not elect a leader. Only one node knew that a membership
- * change was committed, and that change removed or demoted this node. The remaining nodes needed
+ * Regression test for a cluster that could not elect a leader. A membership change had removed or
+ * demoted a node, and only that node knew that the change was committed. The remaining nodes needed
  * votes from nodes with longer logs.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)

@@ -279,8 +279,8 @@ Test(raft_reads, waiting_reads_are_bounded)
 }
 
 /*
- * Only a heartbeat response or a step-down can empty the queue of waiting reads, so both must
- * remain possible while that queue is full.
+ * A full queue of waiting reads must not prevent the leader from handling a heartbeat response or
+ * stepping down, because only those two events empty the queue.
  */
 Test(raft_reads, full_read_queue_blocks_only_reads)
 {

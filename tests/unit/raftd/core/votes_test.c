@@ -9,7 +9,10 @@
 static struct fixture f;
 static uint8_t change_bytes[64];
 
-/* Starts a node with `count` entries of term 1, of which `commit` are committed and applied. */
+/*
+ * Starts a node whose log has `count` entries of term 1. The first `commit` entries are committed
+ * and applied.
+ */
 static void store(node_id id, const struct raft_conf_change *change, size_t count,
                   raft_index commit, const struct raft_conf_state *conf)
 {
@@ -85,8 +88,8 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 }
 
 /*
- * A node that cannot campaign and only rejects pre-votes never raises its term, so its rejections
- * carry an old term.
+ * A node that cannot campaign and only rejects pre-votes never raises its term. Its rejections
+ * therefore carry an old term, but their commit index must still be adopted.
  */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {

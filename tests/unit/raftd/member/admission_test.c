@@ -42,8 +42,7 @@ static void init(struct admission *admission, node_id id, const char *cluster, b
 
 /*
  * Returns the initial membership of a cluster whose --cluster list is THREE. If `registered` is
- * true, the membership includes each member's data id, which identifies the member's data
- * directory.
+ * true, the membership includes the id of each member's data directory.
  */
 static struct ms_conf_state three(const struct admission *initial_member, bool registered)
 {
@@ -368,8 +367,8 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * A member that was removed while offline must be rejected when it connects. If the connection were
- * accepted, it would never be validated again, and the member would wait forever.
+ * A member that was removed while offline must be rejected as soon as it connects. An accepted
+ * connection would never be validated again, so the member would never learn of its removal.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -482,8 +481,8 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     admission_connected(&c, 2);
     conf = three(&b, true);
     /*
-     * This membership is newer than that of node `a`, but still lists the member that node `c`
-     * replaced.
+     * Give node `c` a membership that is newer than that of node `a`, but still lists the member
+     * that `c` replaced.
      */
     admission_set_membership(&c, &conf, 9);
     cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);

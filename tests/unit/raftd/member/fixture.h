@@ -1,5 +1,6 @@
 /*
- * Test fixture: a member service on each of three nodes, with a simulated log and network.
+ * Test fixture: three nodes with a simulated log and network. Each node runs the member service,
+ * which handles membership requests.
  *
  * There is at most one leader, and all nodes know which node that is. The leader's proposals go
  * into a single shared log. The test decides when each node applies the log and when control
@@ -123,10 +124,7 @@ static inline bool fixture_is_connected(void *ctx, node_id peer)
     return peer > NODES || !node->world->unreachable[peer];
 }
 
-/*
- * Returns a fixed data id (data directory identifier) for each simulated node, and 0 for any other
- * node id.
- */
+/* Returns a fixed data directory id for each simulated node, and 0 for any other node id. */
 static inline uint64_t fixture_data_id(void *ctx, node_id peer)
 {
     (void)ctx;
@@ -187,7 +185,7 @@ static inline int fixture_send_control(void *ctx, node_id to, enum peers_control
     return MS_OK;
 }
 
-/* Records the response to a request. */
+/* Records the response to a membership request. */
 static inline void fixture_respond(void *ctx, const struct member_requester *requester,
                                    const struct ms_member_response *given, const char *text)
 {

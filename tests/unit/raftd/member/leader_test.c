@@ -1,5 +1,6 @@
 /*
- * Tests leadership transfer and member registration in the member service.
+ * Tests how the leader transfers leadership, and how it records each member's data directory id and
+ * client URLs in the membership.
  */
 #include "tests/unit/raftd/member/fixture.h"
 
@@ -128,7 +129,8 @@ Test(member_leader, leader_registers_client_urls)
     world_pass_ms(&world, ELECTION_MS);
     world_settle(&world);
     cr_assert_str_eq(world.nodes[1].conf.members[2].client_urls, "http://db-3:2,http://db:2");
-    world.client_urls[3] = NULL; /* The leader has no advertised URLs for member 3. */
+    /* The leader no longer knows which client URLs member 3 advertises. */
+    world.client_urls[3] = NULL;
     world_pass_ms(&world, ELECTION_MS);
     cr_assert_eq(world.log_count, 2);
     world_fini(&world);

@@ -135,8 +135,9 @@ Test(member_rules, cluster_key_allows_non_loopback_urls)
 }
 
 /*
- * The second voter is first added as a learner and promoted automatically later, because its URL
- * may be wrong.
+ * When a single node adds a second voter, the new member starts as a learner and is promoted
+ * automatically later. If it were a voter at once and its URL were wrong, the cluster would lose
+ * its quorum.
  */
 Test(member_rules, healthy_cluster_may_grow)
 {
@@ -167,8 +168,8 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
 }
 
 /*
- * A new leader may not have received a message from every member yet, so it rejects a membership
- * change with a temporary error.
+ * A new leader might not have heard from every member yet and cannot tell which members are down.
+ * It therefore rejects a membership change with a temporary error.
  */
 Test(member_rules, new_leader_returns_busy_for_unreachable_members)
 {

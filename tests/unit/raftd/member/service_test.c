@@ -1,5 +1,6 @@
 /*
- * Tests the member service from request to response, including lost messages and leader changes.
+ * Tests the handling of membership requests from start to finish, including lost messages and
+ * leader changes.
  */
 #include "tests/unit/raftd/member/fixture.h"
 

@@ -77,8 +77,8 @@ static void check_same(const struct raft_message *a, const struct raft_message *
 }
 
 /*
- * Adds random entries whose data is absent, empty, small, or large enough to be queued by
- * reference.
+ * Adds random entries. Their data is absent, empty, small, or so large that the send queue refers
+ * to it instead of copying it.
  */
 static void add_entries(struct raft_message *message, size_t count, uint64_t *random)
 {

@@ -1,6 +1,6 @@
 /*
- * Tests which commit index updates the coalescer delays, how long it delays them, and which
- * messages supersede a delayed update.
+ * Tests the commit coalescer, which delays messages that only update a follower's commit index.
+ * Covers which updates are delayed, for how long, and which messages supersede a delayed update.
  */
 #include "raftd/peer/commit_coalescer.h"
 
@@ -51,8 +51,8 @@ static void expect_held(struct raft_message message)
 }
 
 /*
- * Asserts that the coalescer does not delay the message. If a delayed commit index update is sent
- * ahead of the message, returns that commit index. Otherwise returns 0.
+ * Asserts that the commit coalescer sends the message without delay. If a delayed commit index
+ * update is sent ahead of the message, returns that commit index. Otherwise returns 0.
  */
 static raft_index expect_sent(struct raft_message message)
 {

@@ -39,8 +39,8 @@ struct fixture_node {
     struct peers_options options;
     struct peers_events events;
     /*
-     * For each peer id, whether this node accepts that peer's connection, or why it rejects the
-     * connection.
+     * Indexed by peer id. Each element says that this node accepts the peer's connection, or gives
+     * the reason for rejecting it.
      */
     enum peers_rejection admission[FIXTURE_IDS];
     /* The following fields record the events received. */

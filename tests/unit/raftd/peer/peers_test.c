@@ -1,5 +1,6 @@
 /*
- * Tests for the peer transport: message delivery, admission, and connection failures.
+ * Tests for the peer transport: message delivery, accepting and rejecting peers, and connection
+ * failures.
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
@@ -161,8 +162,8 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 }
 
 /*
- * A node is reported as down only if a connection attempt gets ECONNREFUSED at the URL that last
- * worked. Initially, the primary URL counts as the URL that last worked.
+ * A peer is reported as down only if a connection attempt gets ECONNREFUSED at the URL that last
+ * worked. Until any URL has worked, the peer's primary URL is used for this check.
  */
 Test(peers, member_is_reached_at_its_fallback_url)
 {
@@ -279,7 +280,7 @@ Test(peers, restarted_node_is_reconnected)
     network_destroy(network);
 }
 
-/* Redials to a member that is down use exponential backoff. */
+/* Attempts to reconnect to a member that is down use exponential backoff. */
 Test(peers, redial_uses_exponential_backoff)
 {
     struct network *network = network_create(false, 1);
@@ -432,7 +433,7 @@ Test(peers, another_cluster_is_rejected)
     network_destroy(network);
 }
 
-/* The member list has node 3's URL under the id of node 2. */
+/* The member list maps the id of node 2 to the URL of node 3. */
 Test(peers, another_member_at_the_address_is_rejected)
 {
     struct network *network = network_create_idle(false);
@@ -488,7 +489,10 @@ Test(peers, copy_of_a_live_member_is_rejected)
     network_destroy(network);
 }
 
-/* A copy of a live member is detected on outgoing connections too. */
+/*
+ * A second node that uses the id of a running member is rejected, even if this node opened the
+ * connection.
+ */
 Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {
     struct network *network = create_with_copy();

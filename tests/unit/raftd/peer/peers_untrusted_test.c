@@ -299,7 +299,10 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
         pings[i + 4] = PEER_FRAME_PING;
     }
     while (stats_of(network, 1).protocol_errors == 0) {
-        /* Ignore errors. Partial writes are rare and also cause a protocol error. */
+        /*
+         * Ignore errors. A partial write is rare, and it too makes the node close the connection
+         * with a protocol error.
+         */
         (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
         cr_assert_lt(++rounds, 100000);
@@ -335,8 +338,8 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
 }
 
 /*
- * A peer's newer connection replaces its older connection, because the older connection may be left
- * over from before a restart.
+ * A peer's new connection replaces its old connection, because the old connection might be left
+ * over from before the peer restarted.
  */
 Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 {

@@ -1,6 +1,7 @@
 /*
  * Tests snapshot transfers between two nodes over real connections, including failures and
- * resumption. Each end is a real snapshot exchange with a fake storaged.
+ * resumption. Each end runs raftd's real transfer code (struct snapshot_exchange) with a fake
+ * storaged.
  */
 #include "common/clock.h"
 #include "raftd/snapshot/exchange.h"
@@ -17,7 +18,8 @@
 struct end {
     struct fixture_node *node;
     struct peers_network network;
-    struct snapshot_exchange *exchange; /* NULL while raftd is down. */
+    /* The node's snapshot transfer state, or NULL while raftd is down. */
+    struct snapshot_exchange *exchange;
     uint8_t *bytes;
     uint64_t size_bytes;
     /* On the receiving end, the number of snapshot bytes that storaged has written. */
@@ -35,7 +37,7 @@ struct end {
     enum ms_ipc_type type;
     _Alignas(8) uint8_t body[MS_IPC_BODY_MAX];
     raft_index commit;
-    raft_index stepped; /* Index of the snapshot passed to the Raft core. */
+    raft_index stepped; /* Index of the received snapshot that was passed to the Raft core. */
     unsigned delivered; /* On the sending end, the number of successful transfers. */
     unsigned failed;    /* On the sending end, the number of failed transfers. */
     unsigned lost;      /* Number of connections lost during a transfer. */
@@ -129,8 +131,8 @@ static void respond(struct end *end)
 }
 
 /*
- * Runs all snapshot exchanges and fake storaged instances until they are idle. Always returns true,
- * for use in network_until().
+ * Lets each node's snapshot transfer code and fake storaged work until they are idle. Always
+ * returns true, so that it can be part of a network_until() condition.
  */
 static bool work(void)
 {
@@ -264,7 +266,10 @@ static struct network *prepare(bool has_key, uint64_t size_bytes)
     for (uint64_t i = 0; i < size_bytes; i++) {
         ends[1].bytes[i] = (uint8_t)test_random(&random);
     }
-    /* Refresh the loop's cached time, or the next dial could time out immediately. */
+    /*
+     * Refresh the event loop's cached time. Otherwise the next connection attempt could time out
+     * immediately.
+     */
     uv_update_time(&network->loop);
     return network;
 }
@@ -480,7 +485,7 @@ Test(peer_snapshot, sender_abort_is_reported_to_the_receiver)
     network_run_ms(network, 20);
     cr_assert_eq(ends[1].lost, 0, "no events may follow an abort");
     cr_assert_not(snapshot_exchange_is_receiving(ends[2].exchange));
-    /* Calls with the id of an ended transfer must be harmless. */
+    /* Calls that use the id of a finished transfer must have no effect. */
     peers_snapshot_put(peers, ends[1].peers_transfer_id, &late);
     peers_snapshot_abort(peers, ends[1].peers_transfer_id);
     finish(network);

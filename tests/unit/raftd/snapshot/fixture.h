@@ -231,7 +231,7 @@ static inline void world_init(struct world *world)
     world_init_limited(world, 0);
 }
 
-/* Lets the snapshot exchange send its pending messages to storaged. */
+/* Lets the snapshot_exchange under test send its pending messages to storaged. */
 static inline void world_pump(struct world *world)
 {
     cr_assert_eq(snapshot_exchange_pump(world->exchange, world->now), MS_OK);
@@ -266,7 +266,8 @@ static inline struct sent world_next_sent(struct world *world, enum ms_ipc_type 
 }
 
 /*
- * Delivers a message from storaged. If the exchange accepts the message, also calls world_pump().
+ * Delivers a message from storaged to the snapshot_exchange under test. If the message is accepted,
+ * also calls world_pump().
  */
 static inline int world_from_storaged(struct world *world, enum ms_ipc_type type, const void *body,
                                       size_t body_bytes, const void *payload, size_t payload_bytes)

@@ -25,7 +25,7 @@ static struct raft_snapshot *incoming_snapshot(raft_index index)
     return snapshot;
 }
 
-/* Offers the snapshot at index, as the leader of the given term. */
+/* Simulates a leader of the given term that offers to send its snapshot at `index`. */
 static peers_transfer offer(node_id from, raft_term term, raft_index index)
 {
     struct raft_snapshot *snapshot = incoming_snapshot(index);

@@ -16,7 +16,7 @@ static int opened(struct world *world, uint64_t session, raft_index index, int s
     return world_from_storaged(world, MS_IPC_SNAP_OPENED, &body, sizeof(body), conf, len);
 }
 
-/* Opens a read session with storaged for the snapshot at `index`, and returns the snapshot. */
+/* Asks storaged to open the snapshot at `index` for reading, and returns the snapshot. */
 static struct raft_snapshot *open_snapshot(struct world *world, raft_index index)
 {
     struct raft_snapshot *snapshot = NULL;
@@ -149,8 +149,8 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
 
     /*
-     * The read session with storaged must stay open while the peer installs the snapshot, so that
-     * the log entries after the snapshot are retained.
+     * The snapshot must stay open in storaged while the peer installs it, because storaged retains
+     * the log entries that follow an open snapshot.
      */
     tick_ms(&world, 10000);
     cr_assert_eq(world.sent_count, 0);
@@ -250,8 +250,8 @@ Test(snapshot_send, transfers_share_the_rate_limit)
     accept_from(&world, to_3, 0);
     took_ms = send_both_ms(&world, to_2, to_3);
     /*
-     * The rate limit does not delay the initial burst or the last chunks, so the transfer may
-     * finish slightly early.
+     * The transfer can finish slightly early, because the rate limit does not delay the initial
+     * burst or the last chunks.
      */
     cr_assert_geq(took_ms, full_ms - 150);
     cr_assert_leq(took_ms, full_ms);
@@ -437,8 +437,8 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
 }
 
 /*
- * The Raft core resends a snapshot as soon as a failure is reported. To back off, the snapshot
- * exchange delays each failure report longer than the previous report.
+ * The Raft core resends a snapshot as soon as it learns that a transfer failed. To back off, raftd
+ * waits before it reports a failure to the core, and waits longer after each further failure.
  */
 Test(snapshot_send, repeated_rejections_back_off)
 {
@@ -531,8 +531,8 @@ Test(snapshot_send, read_error_fails_the_transfer)
 }
 
 /*
- * A peer's report of corruption may be wrong, so storaged verifies the snapshot again. A snapshot
- * that fails verification is no longer sent.
+ * When a peer reports a snapshot as corrupt, storaged verifies the snapshot again, because the
+ * report might be wrong. A snapshot that fails verification is no longer sent.
  */
 Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {

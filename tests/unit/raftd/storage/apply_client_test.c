@@ -1,6 +1,7 @@
 /*
- * Tests configuration changes and snapshots in the stream of messages that raftd sends to storaged
- * for applying. The raftd node tests cover the rest of the apply client.
+ * Tests how raftd's apply client sends configuration changes and snapshots to storaged. The apply
+ * client is the module that sends storaged the committed entries to apply. The raftd node tests
+ * cover the rest of that module.
  */
 #include "raftd/storage/apply_client.h"
 
@@ -14,7 +15,8 @@ struct fixture {
     struct ms_link store; /* storaged's end of the link. */
     uint64_t generation;
     unsigned changes; /* Number of on_conf_change calls. */
-    bool effect;      /* If true, on_conf_change produces a configuration record. */
+    /* If true, the on_conf_change callback reports that the change produced a new configuration. */
+    bool effect;
     unsigned applied; /* Number of on_applied calls. */
 };
 
@@ -235,7 +237,8 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
     struct fixture f;
 
     init(&f, true);
-    expect_entries(&f, 1, 2); /* Entry 3 waits for its configuration to become durable. */
+    /* Entry 3 is not sent until the configuration that it produces is durable. */
+    expect_entries(&f, 1, 2);
     replace(&f);
     expect_snapshot(&f);
     expect_nothing(&f);

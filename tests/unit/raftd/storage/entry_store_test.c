@@ -1,5 +1,6 @@
 /*
- * Tests caching, eviction and lookup in the entry store.
+ * Tests caching, eviction and lookup in the entry store, which is raftd's in-memory cache of log
+ * entries.
  */
 #include "raftd/storage/entry_store.h"
 
@@ -175,7 +176,10 @@ Test(entry_store, size_limit_returns_at_least_one_entry)
     raft_slice_release(&slice);
     cr_assert_eq(entry_store_entries(&store, 3, 9, 0, &slice), MS_OK);
     cr_assert_eq(slice.count, 1);
-    /* The slice holds its own references to the entries' data, so it outlives the entry store. */
+    /*
+     * The slice holds its own references to the entries' data, so it stays valid after the entry
+     * store is destroyed.
+     */
     entry_store_fini(&store);
     cr_assert_eq(((const uint8_t *)slice.entries[0].data)[0], 1);
     raft_slice_release(&slice);

@@ -1,6 +1,6 @@
 /*
- * Tests the log client with overwritten entries, votes and snapshots. The node tests cover the
- * rest.
+ * Tests how raftd's log client handles overwritten entries, votes and snapshots. The log client is
+ * the module that sends log writes to storaged. The raftd node tests cover the rest of that module.
  */
 #include "raftd/storage/log_client.h"
 

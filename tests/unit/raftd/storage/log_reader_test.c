@@ -52,7 +52,10 @@ static bool requested(struct fixture *f, struct ms_log_read *out)
     return true;
 }
 
-/* Sends LOG_ENTRIES with entries of term 1, and returns the reader's result. */
+/*
+ * Sends LOG_ENTRIES with entries of term 1, and returns the status with which the log reader
+ * handled the message.
+ */
 static int respond(struct fixture *f, const struct ms_log_entries *body,
                    struct log_reader_result *out)
 {

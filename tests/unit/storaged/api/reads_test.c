@@ -1,5 +1,6 @@
 /*
- * Tests reads over a link from a real engine: single keys, pages and deferred requests.
+ * Tests the reads that apid sends to storaged over an IPC link, using a real engine. Covers single
+ * keys, pages, and requests that wait for an index to be applied.
  */
 #include "storaged/api/reads.h"
 
@@ -507,7 +508,8 @@ Test(api_reads, pages_make_up_the_whole_listing)
 
 /*
  * A long read is executed in steps that each examine a limited number of keys. Deleted keys count
- * toward that limit, so scanning them cannot delay the applying of entries.
+ * toward that limit, so that a scan over many deleted keys cannot keep storaged from applying
+ * entries.
  */
 Test(api_reads, a_step_examines_a_limited_number_of_keys)
 {

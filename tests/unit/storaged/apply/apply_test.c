@@ -244,8 +244,8 @@ Test(apply, duplicates_within_a_batch_are_detected)
 }
 
 /*
- * An operation that the client has acknowledged is not executed again, even though its result has
- * been dropped.
+ * Once the client has acknowledged an operation's result, the result is dropped. A duplicate of
+ * that operation must still not be executed.
  */
 Test(apply, acknowledged_operations_are_not_applied_again)
 {
@@ -379,7 +379,7 @@ Test(apply, configurations_take_effect_with_their_entries)
     expect_conf(&m, 1);
     MUST(apply_entries(m.apply, &entries[2], 2, results, &count, err));
     expect_conf(&m, 2);
-    /* an index that is already applied is ignored */
+    /* A configuration for an index that is already applied is ignored. */
     MUST(apply_conf(m.apply, 2, conf, bytes, err));
     machine_reopen(&m);
     expect_conf(&m, 2);

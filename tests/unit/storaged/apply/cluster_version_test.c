@@ -36,8 +36,8 @@ static struct ms_command raise_to(uint64_t version)
 }
 
 /*
- * Applies `unknown` between two puts, twice, and frees it. Only the first put may take effect, and
- * the error must contain `text`.
+ * Tries twice to apply a batch that has the entry `unknown` between two puts. Asserts that only the
+ * first put takes effect and that the error contains `text`. Frees `unknown`.
  */
 static void expect_stop(struct apply_entry unknown, const char *text)
 {

@@ -25,8 +25,8 @@ Test(history_size, buckets_add_up_and_are_dropped_by_revision)
 }
 
 /*
- * With any amount of history, the buckets that track the history size stay few, sorted and
- * reasonably even in size.
+ * The history size is tracked in buckets. No matter how large the history grows, the buckets must
+ * stay few, sorted and similar in size.
  */
 Test(history_size, buckets_are_merged_when_the_array_is_full)
 {
@@ -113,7 +113,10 @@ Test(history_size, record_with_an_unknown_name_is_rejected)
     static const struct engine_snapshot_info info = {
         .meta = {.applied = 1, .applied_term = 1, .revision = 1}};
     static const uint8_t full[HISTORY_SIZE_BUCKETS_MAX * sizeof(struct history_size_bucket)];
-    /* The second element is padding, in case loading writes past the end of the first element. */
+    /*
+     * The second array element is padding. It absorbs any write past the end of the first element
+     * during loading.
+     */
     struct history_size loaded[2];
     struct engine *engine = NULL;
     struct engine_sink sink;

@@ -173,8 +173,8 @@ Test(apply_lease, changing_a_key_detaches_it)
 }
 
 /*
- * A lease that is owned by a key cannot be attached to another key, and is removed together with
- * its key.
+ * A put can create a lease that belongs to its key. Such a lease cannot be attached to another key,
+ * and is removed together with its key.
  */
 static void run_key_owned(struct machine *m)
 {
@@ -194,8 +194,8 @@ static void run_key_owned(struct machine *m)
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = ids[0]}, 60);
 
     /*
-     * A lease that is owned by a key ends when another lease replaces it, when the key is
-     * overwritten or deleted, or when the lease expires.
+     * A lease that belongs to a key ends when it expires, when the key gets another lease, or when
+     * the key is overwritten or deleted.
      */
     EXPECT(m, "put 5", PUT_WITH("k", "4", MS_OP_OWN_LEASE, 30));
     cr_assert_null(lease_of(m, ids[0]));
@@ -316,7 +316,7 @@ Test(apply_lease, a_duplicate_grant_returns_the_same_lease)
     for_each_engine(run_repeated);
 }
 
-/* Forwards to an engine's own operations, and counts the metadata records that its scans visit. */
+/* A wrapper around an engine's operations that counts the metadata records visited by scans. */
 static struct {
     const struct engine_ops *inner;
     struct engine_ops ops;
@@ -372,7 +372,10 @@ static bool on_any_key(void *ctx, const struct ms_kv *kv)
     return true;
 }
 
-/* Neither a page of a lease's keys nor a revoke visits the keys more often as the lease grows. */
+/*
+ * Checks how many records are scanned for a lease with many keys. Listing a page of the keys scans
+ * only that page, and a revoke scans each key only twice.
+ */
 static void run_many_keys(struct machine *m)
 {
     static struct apply_entry entries[1000];

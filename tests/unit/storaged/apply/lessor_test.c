@@ -1,5 +1,5 @@
 /*
- * Tests the lessor's timers with a simulated clock.
+ * Tests the lease timers (the lessor) with a simulated clock.
  */
 #include "storaged/apply/lessor.h"
 
@@ -113,9 +113,7 @@ Test(lessor, only_the_primary_reports_due_leases)
     update(lessor, lease_of(1, 10, 5), 0);
     expect_nothing(lessor, 20000);
     expect_remaining(lessor, 3000, 1, 7000);
-    /*
-     * Promoting the lessor on a new leader restores the lease's full TTL, plus the given extension.
-     */
+    /* A new leader restarts the lease's timer with the full TTL, plus the given extension. */
     take_over(lessor, 1500, 0, 20000);
     cr_assert(lessor_is_primary(lessor));
     expect_remaining(lessor, 31499, 1, 1);
@@ -144,11 +142,11 @@ Test(lessor, long_leases_are_checkpointed)
     lease.remaining_s = 700;
     update(lessor, lease, interval_ms + 5000);
     expect_remaining(lessor, interval_ms + 5000, 1, 695000);
-    /* A new leader keeps the timer running. */
+    /* After a leader change, the lease's timer continues instead of restarting. */
     lessor_demote(lessor);
     take_over(lessor, 0, 0, 400000);
     expect_remaining(lessor, 400000, 1, 600000);
-    /* A renewal clears the checkpoint. */
+    /* A renewal clears the lease's checkpointed remaining time. */
     update(lessor, lease_of(1, 1000, 9), 500000);
     expect_remaining(lessor, 500000, 1, 1000000);
     lessor_destroy(lessor);
@@ -192,7 +190,7 @@ Test(lessor, leader_changes_restart_a_timer_once_per_renewal)
     expect_remaining(lessor, 9000, 1, 11000);
     take_over(lessor, 1000, 0, 12000);
     expect_remaining(lessor, 12000, 1, 8000);
-    /* The time without a leader does not count. */
+    /* The lease's timer does not run while the cluster has no leader. */
     take_over(lessor, 1000, 60000, 73000);
     expect_remaining(lessor, 73000, 1, 7000);
     update(lessor, lease_of(1, 10, 6), 74000);
@@ -204,7 +202,10 @@ Test(lessor, leader_changes_restart_a_timer_once_per_renewal)
     lessor_destroy(lessor);
 }
 
-/* Each leader has just restarted, so it knows only what its predecessors have checkpointed. */
+/*
+ * Each new leader has just restarted, so it knows a lease's remaining time only from the
+ * checkpoints of earlier leaders. The lease must still expire.
+ */
 Test(lessor, checkpoints_let_a_lease_expire_under_leaders_that_restart)
 {
     struct lessor *lessor = create_primary(0);
@@ -247,7 +248,7 @@ Test(lessor, random_leases_expire_as_in_the_model)
     uint64_t random = test_seed("random_leases_expire_as_in_the_model");
     struct lessor *lessor = create_primary(0);
     struct {
-        uint64_t end_ms; /* 0 if the lease does not exist */
+        uint64_t end_ms; /* Time at which the lease expires, or 0 if the lease does not exist. */
         raft_index renewal_index;
     } model[50] = {{0}};
     uint64_t now_ms = 0;

@@ -99,7 +99,10 @@ static void run_transactions(struct machine *m)
     EXPECT_TXN(m, "txn 6 yes {delete 6 n=1; delete 6 n=2}", DELETE("m11", ""), DELETE("m", "n"));
     EXPECT_TXN(m, "code 6", PUT("", "1"));
     EXPECT_TXN(m, "code 16", PUT("f1", "1"), RANGE_WITH("k", "", 0, .revision = 9999));
-    /* The revision that this transaction would create counts as a future revision. */
+    /*
+     * A read at the revision that this transaction would create is rejected as a read of a future
+     * revision.
+     */
     EXPECT_TXN(m, "code 16", PUT("f1", "1"), RANGE_WITH("k", "", 0, .revision = 7));
     EXPECT_TXN(m, "code 17", PUT("f2", "1"), PUT_WITH("f3", "1", 0, 99));
     EXPECT_TXN(m, "code 8", PUT("f2", "1"), PUT_WITH("nokey", "", MS_OP_IGNORE_VALUE, 0));
@@ -311,8 +314,9 @@ Test(apply_op, duplicates_within_a_batch_are_detected)
 }
 
 /*
- * If an operation's result is too large to store for deduplication, the result for a duplicate is
- * recomputed from the key history. This works until that history is compacted.
+ * If an operation's result is too large to store for deduplication, a duplicate of the operation
+ * gets a result that is recomputed from the key history. This works until that history is
+ * compacted.
  */
 static void run_long_results(struct machine *m)
 {
@@ -557,7 +561,10 @@ Test(apply_op, a_full_store_can_be_emptied_by_one_delete)
     cr_assert_eq(empty_full_store(450), MS_ECOMPACTED);
 }
 
-/* Puts 4000 keys. The last transaction deletes every second one twice. */
+/*
+ * Tests transactions with 4000 operations. The first transaction puts 4000 keys, and the second is
+ * rejected for a duplicate key. The third deletes half of the keys, each of them twice.
+ */
 static void run_large_transactions(struct machine *m)
 {
     enum {

@@ -16,8 +16,8 @@ struct machine {
 };
 
 /*
- * Creates the state that a restore leaves: entry 1 of term 5 is applied, and the restore marker
- * record exists.
+ * Creates the state as it is right after a restore. Entry 1 of term 5 is applied, and a metadata
+ * record marks the state as restored.
  */
 static void machine_init_with(struct machine *machine, const struct engine_kind *kind,
                               size_t record_bytes, uint64_t min_revision)
@@ -82,7 +82,7 @@ Test(revision_bump, the_first_entry_after_a_restore_bumps_the_revision)
                      MS_ECOMPACTED,
                      "revisions that the old cluster may have used must be compacted");
         cr_assert_eq(engine_get(m.engine, (const uint8_t *)"k", 1, 101, &kv, NULL), MS_ECOMPACTED);
-        /* The revision is bumped only once, even across a restart. */
+        /* The revision jumps ahead only once, even across a restart. */
         cr_assert_eq(begin_term(&m, term + 1).revision, meta.revision);
         apply_destroy(m.apply);
         MUST(apply_create(m.engine, &m.apply, err));
@@ -99,8 +99,8 @@ Test(revision_bump, later_restores_begin_with_later_revisions)
     cr_assert_gt(first, 5);
     cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
     /*
-     * Even if the clock was set back since an earlier restore, the restored cluster's first term is
-     * well above the first term of that earlier restore.
+     * The restored cluster's first term is well above the first term after an earlier restore, even
+     * if the clock was set back between the two restores.
      */
     cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);
@@ -122,8 +122,8 @@ Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
 }
 
 /*
- * The revision bump compacts all history, so the history size must no longer include the old
- * history.
+ * The revision jump after a restore compacts all history, so the history size must no longer
+ * include the old history.
  */
 Test(revision_bump, the_bump_resets_the_history_size)
 {

@@ -1,6 +1,6 @@
 /*
- * Tests the session table, which stores each client's operation results for deduplication. Most
- * tests use a fake engine that stores only metadata records.
+ * Tests the session table. A session stores one client's operation results, so that duplicate
+ * operations can be detected. Most tests use a fake engine that stores only metadata records.
  */
 #include "storaged/apply/sessions.h"
 #include "tests/unit/storaged/engine_fixture.h"
@@ -119,8 +119,8 @@ static void reload(struct sessions **sessions, struct fake *fake)
 }
 
 /*
- * Generates the result body (the encoded response data) for a sequence number, and returns its
- * length. Every fifth operation has a body.
+ * Generates the encoded response data for the operation with sequence number `seq`, and returns its
+ * length. Only every fifth operation has response data.
  */
 static size_t body_of(uint64_t seq, uint8_t dst[512])
 {
@@ -205,8 +205,8 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /*
- * Each operation carries a sequence number below which the client acknowledges all results. That
- * number is capped at the operation's own sequence number, so the operation's own outcome is kept.
+ * Each operation acknowledges the client's results below a given sequence number. That number is
+ * capped at the operation's own sequence number, so an operation cannot discard its own result.
  */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {
@@ -220,8 +220,8 @@ Test(sessions, an_operation_cannot_acknowledge_itself)
 }
 
 /*
- * A session's size stays bounded even if its client never acknowledges results or jumps to the
- * highest sequence number.
+ * The number of results stored for a client stays bounded, even if the client never acknowledges
+ * results or jumps to the highest sequence number.
  */
 Test(sessions, outcomes_per_client_are_limited)
 {
@@ -245,14 +245,17 @@ Test(sessions, outcomes_per_client_are_limited)
     reload(&sessions, &fake);
     cr_assert_eq(fake.count, 1);
     expect(sessions, 5, UINT64_MAX, SESSIONS_DUPLICATE);
-    /* Start a new session with a huge sequence number. */
+    /* A new client starts with a huge sequence number. */
     record(sessions, 6, UINT64_MAX - 1, 0, 4 * span + 1);
     expect(sessions, 6, UINT64_MAX - 1, SESSIONS_DUPLICATE);
     sessions_destroy(sessions);
     fake_engine_fini(&fake);
 }
 
-/* When the table is full, the least recently used session is evicted, even after a reload. */
+/*
+ * When the session table is full, the results of the least recently active client are evicted, even
+ * after the table is reloaded.
+ */
 Test(sessions, the_number_of_clients_is_limited)
 {
     struct sessions *sessions = NULL;
@@ -436,7 +439,7 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     fake_engine_fini(&fake);
 }
 
-/* The stored response data (body) is limited in size, both per result and in total per client. */
+/* The stored response data is limited in size, both per result and in total per client. */
 Test(sessions, long_bodies_are_not_kept)
 {
     static uint8_t body[SESSIONS_BODY_MAX + 1];

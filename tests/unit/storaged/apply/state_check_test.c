@@ -1,5 +1,6 @@
 /*
- * The decisions of a state check, and the alarms that follow from them.
+ * Tests the decisions of a state check, which compares the members' state hashes. Also tests the
+ * alarms that those decisions raise.
  */
 #include "storaged/apply/state_check.h"
 
@@ -14,7 +15,10 @@ enum {
 static struct state_check check;
 static raft_index last_index;
 
-/* Begins a round among the members 1 to voters + learners. The learners have the highest ids. */
+/*
+ * Begins a state check among the given numbers of voters and learners. Member ids start at 1, and
+ * the learners have the highest ids.
+ */
 static void begin(size_t voters, size_t learners)
 {
     struct ms_check command = {.count = voters + learners};

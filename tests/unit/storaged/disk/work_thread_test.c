@@ -1,5 +1,5 @@
 /*
- * Tests starting, collecting and canceling background jobs.
+ * Tests starting and canceling background jobs, and collecting their results.
  */
 #include "storaged/disk/work_thread.h"
 #include "tests/timeouts.h"
@@ -10,7 +10,7 @@
 
 #include "tests/unit/storaged/engine_fixture.h"
 
-/* A job that runs until the test posts may_end or cancels it. */
+/* A background job that runs until the test posts the semaphore may_end or cancels the job. */
 struct work {
     struct work_thread thread;
     sem_t begun;
@@ -85,8 +85,8 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
 }
 
 /*
- * A job can own resources that it must release. A canceled job must therefore still run and see the
- * cancellation, even if the job had not started yet.
+ * A canceled job must still run and see the cancellation, even if it had not started yet. Otherwise
+ * the job could not release the resources that it owns.
  */
 Test(work_thread, fini_cancels_the_job_and_waits)
 {

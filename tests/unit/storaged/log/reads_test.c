@@ -1,6 +1,6 @@
 /*
- * Tests reading entries and terms from a log, including while it is written, compacted and
- * truncated.
+ * Tests reading entries and terms from the Raft log, including while the log is being written,
+ * compacted and truncated.
  */
 #include <pthread.h>
 #include <sched.h>
@@ -224,8 +224,8 @@ Test(log_reads, entry_larger_than_the_ring_is_sent_in_parts)
 /* ---- concurrent writes --------------------------------------------------------------------- */
 
 /*
- * The writer stops after this many rounds. Otherwise a slow reader might never finish, because it
- * restarts at each truncation.
+ * The writer stops after this many rounds. Otherwise a slow reader might never finish, because the
+ * reader starts over whenever the log is truncated.
  */
 #define ROUNDS 300
 

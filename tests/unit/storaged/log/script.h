@@ -45,7 +45,7 @@ struct log_script {
     raft_index first;
     /* Number of entries to append. 0 means that a snapshot is installed at last_index. */
     unsigned count;
-    bool conf; /* True if the last appended entry has a configuration. */
+    bool conf; /* True if the script step also stores a cluster configuration for its last entry. */
 };
 
 /* Returns the byte at offset `at` of the test data. */
@@ -133,7 +133,10 @@ static inline bool log_script_has_next(const struct log_script *script)
     return script->last_index + 16 < LOG_SCRIPT_ENTRIES_MAX;
 }
 
-/* Waits until the log store may have disk space again. Returns false if the wait takes too long. */
+/*
+ * Waits for a sign that the log store might have disk space again. Returns false if the wait takes
+ * too long.
+ */
 static inline bool log_script_wait(struct log_store *store, unsigned *waits)
 {
     struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
@@ -279,10 +282,10 @@ static inline const char *log_script_check_conf(struct log_store *store,
 }
 
 /*
- * Compares a log store's contents with the script, and advances *script to the step that the store
- * has reached. Sets *snapshot_recorded to true if the store has recorded that step's snapshot and
- * compaction, or if the step has neither. Returns NULL if the contents match. Otherwise returns a
- * description of the mismatch, which is valid until the next call.
+ * Compares a log store's contents with the test script, and advances *script to the step that the
+ * store has reached. Returns NULL if the contents match. Otherwise returns a description of the
+ * mismatch, which is valid until the next call. Sets *snapshot_recorded to false if that step has a
+ * snapshot or compaction that the store has not recorded yet, and to true otherwise.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

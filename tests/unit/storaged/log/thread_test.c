@@ -19,10 +19,15 @@ struct thread_fixture {
     struct ms_link raftd;
     struct disk_io io;
     /*
-     * Index of the received snapshot for which the test's claim() callback succeeds, or 0 for none.
+     * The test's claim() callback reports that a received snapshot exists at this log index. 0
+     * means that there is no such snapshot.
      */
     raft_index claimable;
-    bool disk_full; /* Accessed atomically, because the preallocation thread reads it. */
+    /*
+     * True if the simulated disk is full. This field is accessed atomically, because the
+     * preallocation thread reads it.
+     */
+    bool disk_full;
     bool disk_fails;
 };
 
@@ -131,8 +136,8 @@ Test(log_thread, appends_are_acknowledged_once_durable)
 }
 
 /*
- * Sends a LOG_APPEND for entry 1 with `data`, in parts. Stops after filling the IPC ring `rings`
- * times. Returns true if the whole message was sent.
+ * Sends a LOG_APPEND for entry 1 with `data`, in parts. Stops early once the parts have filled the
+ * IPC ring the number of times given by `rings`. Returns true if the whole message was sent.
  */
 static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_bytes,
                       unsigned rings)
@@ -466,7 +471,10 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
     log_store_state(f.store, &now);
     cr_assert_eq(now.last_index, 5,
                  "raftd's published entries must be durable when the drop is reported");
-    /* The log thread confirms a request to drop its link to raftd even if it had no link. */
+    /*
+     * The log thread confirms a request to close its IPC link to raftd, even if there was no such
+     * link.
+     */
     number = log_thread_drop_link(f.thread);
     do {
         collect(&f, &events);

@@ -11,7 +11,7 @@
 #include "tests/engine_hash.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
-/* Applies entries until the process is killed. Writes a byte to begun_fd before it starts. */
+/* Writes a byte to begun_fd, and then applies entries until the process is killed. */
 static void write_until_killed(const char *dir, int begun_fd)
 {
     struct engine *engine;
@@ -149,7 +149,10 @@ Test(memory, readers_in_other_processes_see_whole_commits)
     store_fini(&store);
 }
 
-/* LMDB pages that a dead reader process still pins are released at the engine's next tick. */
+/*
+ * A reader process that dies leaves LMDB pages pinned. The engine releases those pages at its next
+ * tick.
+ */
 Test(memory, dead_readers_are_cleared)
 {
     struct store store = {0};
@@ -408,8 +411,8 @@ Test(memory, incomplete_and_corrupt_stores_are_rejected)
 }
 
 /*
- * The caller can recover from MS_ENOSPC. A call to engine_compact_step() that fails with this error
- * must therefore have no effect.
+ * A call to engine_compact_step() that fails with MS_ENOSPC must have no effect, because the caller
+ * can recover from that error and repeat the call.
  */
 Test(memory, aborted_compaction_step_is_repeated)
 {

@@ -51,7 +51,10 @@ static int write_checkpoint(const struct fixture *fixture, uint64_t len_bytes, u
     return shutdown_checkpoint_write(fixture->checkpoint, &source, NULL);
 }
 
-/* Reads the checkpoint, and asserts that the engine's file exists only if the read succeeded. */
+/*
+ * Loads the shutdown checkpoint, and asserts that the engine's database file exists only if loading
+ * succeeded.
+ */
 static int read_checkpoint(const struct fixture *fixture, uint64_t data_id)
 {
     char path[320];

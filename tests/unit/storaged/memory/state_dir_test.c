@@ -230,8 +230,8 @@ Test(memory_state_dir, a_memory_dir_that_is_not_a_directory_is_rejected)
 }
 
 /*
- * If the name of the state directory is already taken in the memory directory, the state is stored
- * in the data directory instead, and the reason is reported.
+ * If --memory-dir already has an unusable entry with the state directory's name, the state is
+ * stored in the data directory instead. The reason is reported.
  */
 Test(memory_state_dir, falls_back_to_the_data_directory)
 {
@@ -302,7 +302,7 @@ static void expect_fallback(struct fixture *fixture, const char *expected_text)
     cr_assert_eq(entries_of(fixture->node), 0);
 }
 
-/* A container may have no /dev/shm, or a read-only one. */
+/* A container might have no /dev/shm, or a read-only one. */
 Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_only)
 {
     struct fixture fixture;
@@ -387,8 +387,8 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
 }
 
 /*
- * If the crash marker file is missing, the state cannot be trusted, because that file may have
- * recorded a crash.
+ * If the file that records crashes is missing, the state cannot be trusted, because the file might
+ * have recorded a crash.
  */
 Test(memory_state_dir, state_without_a_crash_marker_file_is_discarded)
 {
@@ -424,8 +424,8 @@ Test(memory_state_dir, insufficient_space_returns_enospc)
 }
 
 /*
- * Even if space is insufficient, an existing state is kept, because it must stay available for
- * reads and deletes.
+ * An existing state is kept even if space is insufficient, because the state must stay available
+ * for reads and deletes.
  */
 Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
 {

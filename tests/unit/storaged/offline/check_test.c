@@ -177,7 +177,7 @@ Test(check, missing_snapshot_is_reported)
         site_findings_text(&site));
 }
 
-/* A snapshot whose name does not match its header cannot be used for recovery. */
+/* A snapshot whose file name does not match its header cannot be used for recovery. */
 Test(check, misnamed_snapshot_is_reported)
 {
     const struct snapshot_file wrong = {.index = 501, .term = 9};

@@ -94,8 +94,8 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     log_store_destroy(store);
 
     /*
-     * The revision must jump ahead after the restore, because the old cluster may have used the
-     * same revisions for different entries.
+     * The revision must jump ahead after the restore, because the old cluster might have used the
+     * following revisions for different changes.
      */
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
     MUST(snapshot_files_open(path, &files, err));

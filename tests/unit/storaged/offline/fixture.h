@@ -218,8 +218,8 @@ static inline bool site_check(struct site *site, bool was_used)
 }
 
 /*
- * Returns the offline check's finding that matches the given state and part, and whose message
- * contains `text`. Returns NULL if there is none.
+ * Returns the problem or note from the offline check that has the given `state` and `part`, and
+ * whose message contains `text`. Returns NULL if there is none.
  */
 static inline const struct site_finding *
 site_find(const struct site *site, enum ms_offline_state state, const char *part, const char *text)

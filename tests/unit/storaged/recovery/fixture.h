@@ -1,6 +1,6 @@
 /*
- * Test fixture for recovery: an in-memory log, a state directory, and helpers that run storaged's
- * startup recovery and close the recovered state.
+ * Test fixture for storaged's startup recovery. Provides an in-memory Raft log, a state directory,
+ * and helpers that run the recovery and close the recovered state.
  */
 #ifndef METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
 #define METASTORE_TESTS_UNIT_STORAGED_RECOVERY_FIXTURE_H
@@ -52,7 +52,8 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
                            struct apply_entry *entries, size_t *count, struct ms_err *err)
 {
     const struct fake_log *fake = ctx;
-    size_t limit = *count < 7 ? *count : 7; /* The log may return fewer entries than requested. */
+    /* Return at most 7 entries, because a log is allowed to return fewer entries than requested. */
+    size_t limit = *count < 7 ? *count : 7;
 
     (void)max_bytes;
     (void)err;
@@ -83,7 +84,10 @@ static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *le
     return MS_OK;
 }
 
-/* Allocates a fake log with ENTRIES_MAX entries, which stay hidden until log_extend() is called. */
+/*
+ * Allocates a fake log with ENTRIES_MAX entries. The log appears empty until log_extend() is
+ * called.
+ */
 static inline struct fake_log *log_make(void)
 {
     struct fake_log *fake = calloc(1, sizeof(*fake));

@@ -61,7 +61,7 @@ Test(rocks_rebuild, a_killed_process_resumes_from_its_last_flush)
     rocks_site_init(&site);
     log_extend(&site, 100, 100);
     start(&site, MS_END_NONE);
-    stop(&site); /* closing the engine flushes it */
+    stop(&site); /* Closing the engine flushes its state to disk. */
     log_extend(&site, 150, 150);
     pid = fork();
     cr_assert_geq(pid, 0);

@@ -97,8 +97,8 @@ Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 }
 
 /*
- * An in-memory state from a different log is not reused, for example after the data directory was
- * replaced.
+ * An in-memory state is not reused if it was built from a different Raft log. This happens, for
+ * example, if the data directory was replaced.
  */
 Test(rebuild, a_state_that_does_not_match_the_log_is_rebuilt)
 {
@@ -144,7 +144,10 @@ Test(rebuild, continues_from_the_newest_snapshot)
     site_fini(&site);
 }
 
-/* A log that ends before a snapshot has lost acknowledged entries, so startup must fail. */
+/*
+ * If the log ends before the snapshot's index, it has lost acknowledged entries, so startup must
+ * fail.
+ */
 Test(rebuild, a_log_that_ends_before_a_snapshot_is_rejected)
 {
     struct ms_err cause = {0};

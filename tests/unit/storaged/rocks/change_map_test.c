@@ -30,7 +30,7 @@ Test(rocks_change_map, newest_change_of_each_key_is_found)
         cr_assert_null(rocks_change_map_find(&map, (const uint8_t *)"key-1", 5));
         for (unsigned i = 0; i < 2 * KEYS; i++) {
             char key[16];
-            /* In the second pass, every third change is a tombstone. */
+            /* In the second pass over the keys, every third change is a tombstone. */
             struct engine_change change = i >= KEYS && i % 3 == 0
                                               ? change_of(key, i % KEYS, NULL, 0)
                                               : change_of(key, i % KEYS, value, i % 1000);

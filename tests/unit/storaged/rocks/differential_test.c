@@ -27,8 +27,8 @@ struct expected {
 };
 
 /*
- * Returns RocksDB options with larger write buffers than other tests use. This test runs so many
- * operations that data still reaches SST files often enough.
+ * Returns RocksDB options with larger write buffers than other tests use. This test writes so much
+ * that the buffers are still flushed to SST files often enough.
  */
 static struct rocks_engine_options large_buffer_options(const char *dir)
 {
@@ -254,7 +254,10 @@ static void restart(struct pair *pair)
     }
 }
 
-/* The sides have different engines, and physical compaction has made different progress on each. */
+/*
+ * Asserts that both engines have the same state hash. This must hold although they are different
+ * kinds of engine and have physically removed different amounts of compacted data.
+ */
 static void compare_state_hashes(struct pair *pair)
 {
     uint64_t hashes[SIDES];

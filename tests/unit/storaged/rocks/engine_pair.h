@@ -36,7 +36,11 @@ struct pair {
     struct random_commands random;
     struct reference reference;
     uint64_t next_seq[REFERENCE_CLIENTS];
-    bool repeat_next; /* If true, the next entry repeats the last command of last_client. */
+    /*
+     * If true, the next entry is a duplicate of the last command that the client `last_client`
+     * sent.
+     */
+    bool repeat_next;
     size_t last_client;
     /* The commands sent so far, indexed by client and sequence number. */
     struct sent sent[REFERENCE_CLIENTS][REFERENCE_KEPT];
@@ -388,7 +392,7 @@ static inline void compare_thoroughly(struct pair *pair)
     }
 }
 
-/* Runs cheap comparisons after every batch, and a thorough comparison occasionally. */
+/* Runs cheap comparisons after every batch of entries, and a thorough comparison occasionally. */
 static inline void compare(struct pair *pair)
 {
     compare_metas(pair);

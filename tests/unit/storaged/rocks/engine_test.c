@@ -65,8 +65,8 @@ static void write_until_killed(const char *dir, int durable_fd)
 }
 
 /*
- * Opens and summarizes the engine in a child process, because the threads of an open database do
- * not survive fork().
+ * Opens the engine and summarizes its state. This is done in a child process, because the test
+ * calls fork() later, and the threads of an open database would not survive fork().
  */
 static struct summary summarize_in_child(const char *dir)
 {
@@ -83,7 +83,10 @@ static struct summary summarize_in_child(const char *dir)
 
         MUST(rocks_kind.open(dir, &engine, err));
         summarize(engine, &summary);
-        /* history_length() asserts that the key index and the history are consistent. */
+        /*
+         * This call is made only for its assertion that the key index and the history are
+         * consistent.
+         */
         (void)history_length(engine);
         engine_close(engine);
         cr_assert_eq(write(fds[1], &summary, sizeof(summary)), sizeof(summary));
@@ -163,8 +166,8 @@ Test(rocks_engine, sigkill_leaves_a_whole_commit_with_all_durable_data)
 }
 
 /*
- * The engine reports a completed flush on a later tick. Closing the engine gracefully makes all
- * applied entries durable.
+ * The engine reports a completed flush at a later tick, not immediately. Closing the engine
+ * gracefully makes all applied entries durable.
  */
 Test(rocks_engine, flushes_make_applied_entries_durable)
 {
@@ -334,8 +337,9 @@ Test(rocks_engine, tuning_can_change_while_open)
 }
 
 /*
- * A failed flush must increase the background_errors counter. Otherwise writers would wait forever
- * for that flush, and a hanging attempt to close the database would not time out.
+ * A failed flush must increase the background_errors counter, because that is how the failure is
+ * detected. Otherwise writers would wait forever for the flush, and an attempt to close the
+ * database could hang without a timeout.
  */
 Test(rocks_engine, a_flush_that_fails_is_counted)
 {

@@ -110,8 +110,8 @@ Test(rocks_log, a_torn_write_is_truncated)
 }
 
 /*
- * After a power failure, any subset of a write's sectors can be on disk, so the last write can have
- * a hole.
+ * After a power failure, any subset of a write's sectors can be on disk, so sectors can be missing
+ * from the middle of the last write.
  */
 Test(rocks_log, a_last_write_with_a_hole_is_truncated)
 {

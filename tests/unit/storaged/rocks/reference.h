@@ -245,7 +245,7 @@ static inline enum ms_result_code reference_check_alarms(const struct reference 
 struct reference_command {
     struct ms_command command;
     const struct ms_op *op;
-    uint64_t seed; /* Seed of the value of a plain PUT. */
+    uint64_t seed; /* For MS_COMMAND_PUT, the seed from which the value is generated. */
 };
 
 /* Executes a command without deduplication. */

@@ -32,17 +32,20 @@ struct reference_key {
 };
 
 struct reference_lease {
-    uint64_t id; /* 0 marks an unused slot. */
+    uint64_t id; /* The lease id, or 0 if this slot is unused. */
     uint64_t ttl_s;
     uint64_t remaining_s;
     raft_index renewal_index;
 };
 
 struct reference_saved_result {
-    uint64_t seq; /* 0 marks an unused slot. */
+    uint64_t seq; /* The lease id, or 0 if this slot is unused. */
     enum ms_result_code code;
     uint64_t revision;
-    /* The oldest revision of the history that this saved result depends on. */
+    /*
+     * The oldest revision that must still be in the history to recompute this result for a
+     * duplicate.
+     */
     uint64_t oldest_revision;
     uint8_t *body;
     size_t body_bytes;
@@ -397,7 +400,7 @@ static inline enum ms_result_code reference_delete(struct reference *reference,
     return MS_RESULT_OK;
 }
 
-/* Global, because qsort() has no context argument. */
+/* Context of the sort in progress. It is global because qsort() has no context argument. */
 static struct {
     const struct ms_op *op;
     struct reference *reference;

@@ -94,7 +94,10 @@ Test(rocks_tail, a_short_log_is_torn_and_a_complete_log_is_not)
     fixture_remove_dir(log.root);
 }
 
-/* A hole in the last write is a torn write. A hole in an earlier write is corruption. */
+/*
+ * Missing data in the middle of the last write is treated as a torn write. Missing data in an
+ * earlier write is corruption.
+ */
 Test(rocks_tail, a_hole_is_a_torn_write_only_in_the_last_write)
 {
     static struct log_file log;

@@ -23,8 +23,8 @@ struct world {
 };
 
 /*
- * Creates an empty memory engine and a snapshot directory. The name `test` is printed with the
- * random seed.
+ * Creates an empty memory engine and a snapshot directory. Prints the random seed, labeled with the
+ * test name `test`.
  */
 static inline void world_init(struct world *world, const char *test)
 {
@@ -74,8 +74,8 @@ static inline void write_some(struct world *world, size_t count)
 }
 
 /*
- * Compacts the history to `revision`, and then runs the given number of steps that physically
- * remove the compacted data.
+ * Compacts the history to `revision`. Then runs the given number of compaction steps, each of which
+ * physically removes some of the compacted data.
  */
 static inline void compact_to(struct world *world, uint64_t revision, size_t steps)
 {
@@ -156,8 +156,8 @@ static inline int hash_record(void *ctx, const uint8_t *name, size_t name_bytes,
 }
 
 /*
- * Asserts that two engines have the same records and the same configuration. Also compares their
- * hashes at a sample of revisions, none higher than `revision`.
+ * Asserts that two engines have the same metadata records and the same cluster configuration. Also
+ * compares their hashes at a sample of revisions up to `revision`.
  */
 static inline void expect_equal(struct engine *a, struct engine *b, uint64_t revision)
 {

@@ -119,7 +119,7 @@ Test(snapshot, captures_the_state_at_job_start)
         write_some(&world, 10);
     }
     MUST(snapshot_job_start(job, NULL, err));
-    snapshot_job_destroy(job); /* Destroying the snapshot job cancels it while it is running. */
+    snapshot_job_destroy(job); /* Destroying the snapshot job while it is running cancels it. */
     world_fini(&world);
 }
 
@@ -311,7 +311,7 @@ Test(snapshot, inconsistent_content_is_rejected)
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* Keys out of order. */
+    copy = begin_install(&world, &sink); /* The keys are out of order. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     cr_assert_eq(sink.key(sink.ctx, (const uint8_t *)"a", 1, &rev, 1, NULL), MS_ECORRUPT);
     engine_close(copy);
@@ -327,13 +327,13 @@ Test(snapshot, inconsistent_content_is_rejected)
     cr_assert_eq(sink.change(sink.ctx, &change, NULL), MS_ECORRUPT);
     engine_close(copy);
 
-    copy = begin_install(&world, &sink); /* A change newer than the store revision. */
+    copy = begin_install(&world, &sink); /* A change has a higher revision than the store. */
     MUST(sink.key(sink.ctx, (const uint8_t *)"k", 1, &rev, 1, err));
     MUST(sink.change(sink.ctx, &change, err));
     info.meta.revision = 1;
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     info.meta.revision = 2;
-    info.meta.keys = 2; /* A wrong key count. */
+    info.meta.keys = 2; /* The key count is wrong. */
     cr_assert_eq(engine_install_finish(copy, &info, NULL), MS_ECORRUPT);
     info.meta.keys = 1;
     MUST(engine_install_finish(copy, &info, err));

@@ -256,8 +256,8 @@ static void corrupt_file(const struct world *world, const struct snapshot_file *
 }
 
 /*
- * Simulates a follower's report that the snapshot being read in `session` is corrupt, and waits
- * until storaged has verified the snapshot.
+ * Simulates a follower's report that a snapshot is corrupt, and waits until storaged has verified
+ * the snapshot. `session` identifies the open snapshot that raftd is reading.
  */
 static void report_corruption(struct world *world, uint64_t session)
 {
@@ -333,7 +333,10 @@ Test(snapshot_out, backup_is_verified_each_time)
     world_fini(&world);
 }
 
-/* A stalled or slow follower must not block log compaction forever. */
+/*
+ * storaged retains log entries for a follower that is receiving a snapshot, but only up to a limit.
+ * A stalled or slow follower must not block log compaction forever.
+ */
 Test(snapshot_out, log_is_kept_for_a_session_up_to_a_bound)
 {
     struct snapshot_file file;

@@ -290,7 +290,10 @@ Test(snapshot_reader, previous_format_is_still_readable)
     world_fini(&world);
 }
 
-/* The reader rejects a compressed chunk in format 1, and rejects future format versions. */
+/*
+ * The reader rejects a compressed chunk in a snapshot of format version 1, and rejects future
+ * format versions.
+ */
 Test(snapshot_reader, format_version_is_enforced)
 {
     struct snapshot_file file;

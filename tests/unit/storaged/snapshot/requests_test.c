@@ -127,7 +127,8 @@ Test(snapshot_orders, request_gets_a_current_snapshot)
 }
 
 /*
- * A snapshot that is already being written when a request arrives may be too old for that request.
+ * If a request arrives while a snapshot is being written, that snapshot might be too old for the
+ * request.
  */
 Test(snapshot_orders, concurrent_requests_each_get_a_recent_enough_snapshot)
 {
@@ -232,8 +233,8 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
 }
 
 /*
- * Waits until the WAL has preallocated its spare segments. If preallocation failed, the node would
- * start snapshots that the test did not request.
+ * Waits until the WAL has preallocated its spare segments. If the test filled the disk earlier,
+ * preallocation would fail, and the node would start snapshots that the test did not request.
  */
 static void await_spare_segments(const struct node_fixture *f)
 {

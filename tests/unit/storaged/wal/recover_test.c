@@ -88,7 +88,10 @@ static void expect_rejected(const char *dir, int status, const char *expected_te
         int rc = wal_fixture_open_with(dir, verify_all != 0, NULL, &store, NULL, &err);
 
         if (rc == MS_OK && verify_all == 0) {
-            /* Opening without full verification may miss the corruption and succeed. */
+            /*
+             * Without full verification, opening the WAL is allowed to miss the corruption and
+             * succeed.
+             */
             log_store_destroy(store);
             return;
         }
@@ -269,8 +272,8 @@ Test(wal_recover, a_random_bit_never_changes_what_is_read)
         rc = wal_fixture_open_with(copy, true, NULL, &store, NULL, &err);
         if (rc == MS_OK) {
             /*
-             * Recovery succeeded, so the flipped bit was in padding, in unused space, or in the
-             * last batch, which now looks like a torn write.
+             * Recovery succeeded, so the flipped bit was in padding, in unused space or in the last
+             * batch. A corrupt last batch is treated as a torn write.
              */
             cr_assert_geq(wal_fixture_state(store).last_index, 21);
             wal_fixture_check(store);

@@ -107,7 +107,7 @@ struct fake_disk {
     bool full; /* If true, allocating a new file fails with ENOSPC. */
     /* If true, each write transfers only half of its data, even for a single block. */
     bool short_writes;
-    /* Number of the write to turn into a torn write, or -1 for none. All later writes fail. */
+    /* Number of the write that is only partly performed, or -1 for none. All later writes fail. */
     long fail_at;
     long writes;
     int sync_errno;
@@ -183,8 +183,8 @@ Test(wal, short_writes_are_completed)
 }
 
 /*
- * Fails each write in turn. Synced entries must survive, and the store must reject all later
- * writes.
+ * Makes each write fail in turn. Synced entries must survive, and the log store must reject all
+ * later writes.
  */
 Test(wal, after_a_failed_write_nothing_is_written_and_nothing_synced_is_lost)
 {
@@ -246,8 +246,8 @@ Test(wal, a_failed_sync_is_not_retried)
     wal_fixture_put(store, 1, 10);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     /*
-     * With direct I/O, the write itself makes the data durable, so there is no separate sync to
-     * fail.
+     * With direct I/O, the write itself makes the data durable. There is no separate sync call, so
+     * make the write fail.
      */
     disk.fail_at = 0;
     disk.sync_errno = EIO;

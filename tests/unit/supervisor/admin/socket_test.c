@@ -14,7 +14,10 @@
 
 static unsigned failures_left;
 
-/* Replaces libc's calloc(). The next failures_left allocations of an admin client fail. */
+/*
+ * Replaces libc's calloc(). Allocations for a new admin client fail as long as failures_left is
+ * above 0.
+ */
 __attribute__((no_sanitize("address", "undefined"))) void *calloc(size_t count, size_t size)
 {
     void *memory;
@@ -26,8 +29,8 @@ __attribute__((no_sanitize("address", "undefined"))) void *calloc(size_t count, 
     memory = reallocarray(NULL, count, size);
     if (memory != NULL) {
         /*
-         * Avoid memset(), because the compiler could combine it with the preceding allocation into
-         * a call to calloc().
+         * Avoid memset(). The compiler could combine it with the preceding allocation into a call
+         * to calloc(), which would make this function call itself.
          */
         explicit_bzero(memory, count * size);
     }

@@ -103,7 +103,10 @@ Test(cluster_key, file_accessible_to_others_is_rejected)
     }
 }
 
-/* Secrets are commonly provided to a service with mode 0640 and owner root:service. */
+/*
+ * The key file can be group-readable, because secrets are commonly provided to a service with mode
+ * 0640 and owner root:service.
+ */
 Test(cluster_key, group_may_read_root_owned_file)
 {
     uint8_t key[MS_CLUSTER_KEY_BYTES];

@@ -269,8 +269,8 @@ Test(datadir, workers_of_a_dead_supervisor_are_waited_for, .init = set_up, .fini
 }
 
 /*
- * The in-use marker records that the data directory has been used. The marker must persist, so that
- * a loss of the entire Raft log is detected.
+ * The identity file records that the data directory has been used. That record must persist, so
+ * that a node that has lost its entire Raft log is not mistaken for a new node.
  */
 Test(datadir, in_use_marker_persists)
 {

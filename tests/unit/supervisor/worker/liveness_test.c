@@ -1,5 +1,5 @@
 /*
- * Tests for tracking the age of the outstanding ping.
+ * Tests for tracking how long a worker has left a ping without a response.
  */
 #include <criterion/criterion.h>
 

@@ -83,7 +83,8 @@ Test(restart_policy, cannot_run_status_has_its_own_class)
 }
 
 /*
- * A disk failure does not corrupt memory, so the memory engine's state does not need to be rebuilt.
+ * An exit after a disk failure counts toward the restart limit. However, such a failure does not
+ * corrupt memory, so the memory engine's state does not need to be rebuilt.
  */
 Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 {
@@ -93,7 +94,7 @@ Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
     cr_assert_eq(death.end, MS_END_KILLED);
 }
 
-/* These exits have external causes, so they never count as crashes. */
+/* Exits for lack of memory or disk space have external causes, so they never count as crashes. */
 Test(restart_policy, lack_of_memory_or_space_is_not_a_crash)
 {
     static const int statuses[] = {MS_EXIT_MEMORY, MS_EXIT_NO_SPACE};
@@ -166,7 +167,7 @@ Test(restart_policy, kill_before_ready_backs_off_without_counting)
         cr_assert_eq(decision.delay_ms, expected[i], "death %zu: %ju", i,
                      (uintmax_t)decision.delay_ms);
     }
-    /* Reaching READY a single time resets the worker's restart backoff. */
+    /* The worker's restart backoff is reset as soon as the worker reports READY. */
     cr_assert_eq(after(&f, DEATH_EXTERNAL, true, 1).action, RESTART_NOW);
     cr_assert_eq(after(&f, DEATH_EXTERNAL, false, 0).delay_ms, 10);
 }

@@ -10,7 +10,7 @@
 
 #include "apid/v3/codec/codec.h"
 
-/* Each test runs in its own process, so the arena is never reset. */
+/* The arena never needs to be reset, because each test runs in its own process. */
 static struct v3_arena arena = {.limit_bytes = 1 << 20};
 
 /* Decodes a copy of `text`, so that a sanitizer can detect reads past its end. */

@@ -43,7 +43,7 @@ static size_t aligned(size_t offset, size_t size_bytes)
     return (offset + alignment - 1) / alignment * alignment;
 }
 
-/* Detects a FIELD line in messages.def that names a message other than the enclosing message. */
+/* Detects a FIELD line in messages.def that names the wrong message type. */
 Test(v3_schema, field_offsets_match_the_struct_layout)
 {
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {

@@ -210,7 +210,10 @@ Test(grpc, decompression_over_budget_waits_for_the_next_iteration)
 
     add_compressed("\x08\5", 2, 1);
     start_compressed("gzip");
-    /* Act as if other calls had used up the decompression budget of this event loop iteration. */
+    /*
+     * Act as if other calls had already decompressed as much data as one event loop iteration
+     * allows.
+     */
     fixture.apid.v3.decompressed_in_iteration = SIZE_MAX;
     call("/etcdserverpb.Lease/LeaseKeepAlive");
     fixture_apply(expect_command(&command), MS_RESULT_LEASE_NOT_FOUND, 7);
@@ -383,10 +386,7 @@ Test(grpc, stream_reset_ends_the_call)
 
 /* ---- long-lived streams ---- */
 
-/*
- * Writes a Raft status to the status page that says there has been no leader for since_ms
- * milliseconds.
- */
+/* Updates the status page to show that there has been no leader for since_ms milliseconds. */
 static void lose_leader(uint64_t since_ms)
 {
     static struct ms_raft_status status;
@@ -442,7 +442,10 @@ Test(grpc, hasleader_stream_ends_after_prolonged_leader_loss)
     cr_assert_eq(fixture.apid.store->deadlines.count, 0);
 }
 
-/* Publishes a Raft status in which the member cannot store what the cluster has committed. */
+/*
+ * Updates the status page to show that the member has no disk space for the entries that the
+ * cluster has committed.
+ */
 static void fill_disk(void)
 {
     static const struct ms_raft_status status = {.self = 1, .leader = 2, .lags_without_space = 1};

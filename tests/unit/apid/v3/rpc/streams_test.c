@@ -1,5 +1,6 @@
 /*
- * Tests that long-lived calls leave space for other calls, and that they work behind a proxy.
+ * Tests that long-lived streaming calls cannot crowd out other calls, and that they work behind a
+ * proxy.
  */
 #include "tests/unit/apid/http/http2_fixture.h"
 
@@ -20,7 +21,7 @@ static void start(uint32_t streams_max)
     client.run_server = fixture_run_once;
 }
 
-/* Starts a call with one empty request message. */
+/* Starts a gRPC call with one empty request message. */
 static int32_t call(const char *path)
 {
     client.body = "\0\0\0\0\0";

@@ -1,5 +1,6 @@
 /*
- * Tests what a Lock call proposes when its client gives up. The test acts as raftd and storaged.
+ * Tests which commands apid proposes when a client abandons a Lock call. The test acts as raftd and
+ * storaged.
  */
 #include "apid/v3/services/ticket.h"
 
@@ -12,7 +13,10 @@
 
 static struct ms_op_tree tree; /* The transaction of the last proposal. */
 
-/* Returns the id of the next proposal after the one with sequence number `after`. */
+/*
+ * Receives the next proposal whose sequence number is greater than `after`, and returns its
+ * operation id.
+ */
 static struct ms_op_id next_proposal(uint64_t after)
 {
     static uint8_t body[1024];
@@ -30,7 +34,10 @@ static struct ms_op_id next_proposal(uint64_t after)
     return command.id;
 }
 
-/* Completes a transaction with one range result for each of the keys. */
+/*
+ * Sends apid the result of a proposed transaction, with one range result for each element of
+ * `keys`.
+ */
 static void apply(struct ms_op_id id, const struct ms_kv *keys, size_t count)
 {
     const struct ms_apply_result result = {.id = id, .revision = 9};
@@ -50,7 +57,10 @@ static void apply(struct ms_op_id id, const struct ms_kv *keys, size_t count)
     ms_result_writer_fini(&body);
 }
 
-/* Completes the write of the call's key, which is then first in the queue at mod revision 9. */
+/*
+ * Sends apid the result of writing the Lock call's key. In that result, the key has mod revision 9
+ * and is first in the queue for the lock.
+ */
 static void apply_write(struct ms_op_id id, uint64_t create_revision)
 {
     const struct ms_kv own = {.key = (const uint8_t *)"l/1",
@@ -72,7 +82,10 @@ static void await_abandoned(size_t count)
     }
 }
 
-/* Starts a Lock call, and disconnects while its key is being written. Returns that proposal. */
+/*
+ * Starts a Lock call, and disconnects while the call's key is being written. Returns the operation
+ * id of that write.
+ */
 static struct ms_op_id give_up_while_writing(void)
 {
     struct ms_op_id id;
@@ -88,7 +101,10 @@ static struct ms_op_id give_up_while_writing(void)
     return id;
 }
 
-/* Expects the deletion of the key, provided that no other call has written it since. */
+/*
+ * Asserts that apid proposes to delete the Lock call's key, on the condition that no other call has
+ * written the key since. Returns the proposal's operation id.
+ */
 static struct ms_op_id expect_withdrawal(struct ms_op_id after)
 {
     const struct ms_op_id id = next_proposal(after.seq);

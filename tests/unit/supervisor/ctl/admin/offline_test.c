@@ -1,6 +1,6 @@
 /*
- * Tests how metastorectl handles an offline helper that succeeds, fails, sends garbage, hangs or
- * dies.
+ * Tests how metastorectl handles the helper process that works on data files offline. The helper
+ * succeeds, fails, sends garbage, hangs or dies.
  */
 #include "supervisor/ctl/admin/offline.h"
 
@@ -88,7 +88,7 @@ static int signal_fd;
 
 static void set_up(void)
 {
-    /* With this variable set, Criterion would treat the helper as a test process. */
+    /* If BXFI_MAP were set, Criterion would treat the helper as one of its test processes. */
     (void)unsetenv("BXFI_MAP");
     signal_fd = eventfd(0, EFD_CLOEXEC);
     cr_assert_geq(signal_fd, 0);

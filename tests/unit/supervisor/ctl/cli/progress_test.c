@@ -23,7 +23,7 @@ static const char *show_to(int fd, int other)
 
     cr_assert_eq(dup2(fd, STDERR_FILENO), STDERR_FILENO);
     progress_begin(&progress);
-    /* The limit on the rate of progress updates suppresses this update. */
+    /* This update is not shown, because it comes too soon after the previous update. */
     progress_show(&progress, "writing", 1, 4000000);
     progress.shown.ns -= UINT64_C(1000000000);
     progress.began.ns -= UINT64_C(2000000000);
