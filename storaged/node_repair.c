@@ -16,6 +16,7 @@
 #include "storaged/apply/state_check.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/node_private.h"
+#include "storaged/recovery/placeholder.h"
 
 /* ---- keeping the diverged state ---- */
 
@@ -24,7 +25,12 @@ static void keep_state(void *ctx)
     struct node_repair *repair = ctx;
 
     repair->status = quarantine_discard_kept(&repair->config, &repair->err);
-    if (repair->status == MS_OK && !repair->is_moved) {
+    if (repair->status != MS_OK || repair->is_moved) {
+        return;
+    }
+    if (repair->corrupt_file.index != 0) {
+        repair->status = quarantine_keep_file(&repair->config, &repair->corrupt_file, &repair->err);
+    } else {
         repair->status =
             quarantine_keep_state(&repair->config, repair->engine, repair->snapshot,
                                   repair->state_bytes, &repair->thread.cancel, &repair->err);
@@ -69,6 +75,10 @@ static void start_keeping(struct store_node *node)
     repair->engine = node->parts.engine;
     repair->state_bytes = stats.used_bytes;
     repair->is_moved = node->parts.quarantine.is_active && engine_is_on_disk(repair->engine);
+    if (!node->parts.quarantine.has_placeholder ||
+        snapshot_files_get(node->parts.files, 0, &repair->corrupt_file) != MS_OK) {
+        repair->corrupt_file.index = 0;
+    }
     repair->status = engine_snapshot_begin(repair->engine, &repair->snapshot, &repair->err);
     if (repair->status == MS_OK) {
         work_thread_start(&repair->thread);
@@ -121,10 +131,35 @@ void node_repair_begin(struct store_node *node)
     require_newer_snapshot(node);
 }
 
+bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *err)
+{
+    struct engine_snapshot_info info;
+
+    placeholder_describe(node->parts.engine, apply_cluster_version(node->parts.apply), &info);
+    return placeholder_begin(node->options.config, &info, &node->parts.quarantine, err);
+}
+
 /*
- * Records the received snapshot in the quarantine file, and makes this process exit. The next
- * storaged process rebuilds the state from that snapshot.
+ * Ends the process if a snapshot has found the state corrupt and the next storaged can replace it.
+ * A memory engine is rebuilt from the last snapshot and the log. An on-disk engine that cannot be
+ * repaired keeps serving what it can still read.
  */
+static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
+{
+    struct ms_err cause;
+
+    if (!checkpointer_take_corruption(node->checkpointer, &cause) ||
+        (engine_is_on_disk(node->parts.engine) && !node_repair_begin_unreadable(node, &cause))) {
+        return MS_OK;
+    }
+    return node_fail(node, MS_EXIT_INTERNAL,
+                     ms_err_set(err, MS_ECORRUPT, 0,
+                                "found corruption while writing a snapshot; restarting to rebuild "
+                                "the state: %s",
+                                cause.text));
+}
+
+/* Records a received snapshot in the quarantine, and ends the process so that it is installed. */
 static int restart_from(struct store_node *node, const struct snapshot_file *file,
                         struct ms_err *err)
 {
@@ -226,7 +261,11 @@ int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_er
     struct node_repair *repair = &node->repair;
     raft_index wanted_index = 0;
     struct snapshot_file file;
+    int rc = restart_if_corrupt(node, err);
 
+    if (rc != MS_OK) {
+        return rc;
+    }
     enforce(node);
     if (!quarantine->is_active || repair->thread.busy) {
         /*

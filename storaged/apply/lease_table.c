@@ -122,33 +122,47 @@ static int store(struct lease_table *lease_table, struct engine *engine, const s
     return engine_record_put(engine, name, sizeof(name), value, sizeof(value), err);
 }
 
-static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                       size_t value_bytes, struct ms_err *err)
+static int decode_lease(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                        size_t value_bytes, struct lease *out, struct ms_err *err)
 {
     static const uint8_t zeros[6];
-    struct lease_table *lease_table = ctx;
-    struct lease *lease;
 
     if (name_bytes != LEASE_NAME_BYTES || value_bytes != LEASE_VALUE_BYTES ||
         value[0] != LEASE_RECORD_FORMAT || value[1] > 1 ||
         memcmp(value + 2, zeros, sizeof(zeros)) != 0) {
         return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease record");
     }
+    *out = (struct lease){.node = {.id = ms_be_get_u64(name + 1)},
+                          .ttl_s = ms_le_get_u64(value + 8),
+                          .remaining_s = ms_le_get_u64(value + 16),
+                          .renewal_index = ms_le_get_u64(value + 24),
+                          .is_key_owned = value[1] != 0};
+    if (out->node.id == 0 || out->ttl_s == 0 || out->ttl_s > MS_LEASE_TTL_MAX_S ||
+        out->remaining_s > out->ttl_s) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "a lease record has an invalid id or TTL");
+    }
+    return MS_OK;
+}
+
+static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    struct lease_table *lease_table = ctx;
+    struct lease decoded;
+    struct lease *lease;
+    int rc = decode_lease(name, name_bytes, value, value_bytes, &decoded, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (lease_table->by_id.count == LEASES_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the lease records exceed the lease limit");
+    }
     lease = malloc(sizeof(*lease));
     if (lease == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
-    *lease = (struct lease){.node = {.id = ms_be_get_u64(name + 1)},
-                            .ttl_s = ms_le_get_u64(value + 8),
-                            .remaining_s = ms_le_get_u64(value + 16),
-                            .renewal_index = ms_le_get_u64(value + 24),
-                            .is_key_owned = value[1] != 0};
-    if (lease->node.id == 0 || lease->ttl_s == 0 || lease->ttl_s > MS_LEASE_TTL_MAX_S ||
-        lease->remaining_s > lease->ttl_s || lease_table->by_id.count == LEASES_MAX) {
-        free(lease);
-        return ms_err_set(err, MS_ECORRUPT, 0,
-                          "a lease record has an invalid id or TTL, or exceeds the lease limit");
-    }
+    *lease = decoded;
     if (ms_hash_table_add(&lease_table->by_id, &lease->node.link) != MS_OK) {
         free(lease);
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
@@ -162,6 +176,14 @@ int lease_table_load(struct lease_table *lease_table, struct engine *engine, str
 
     assert(lease_table->by_id.count == 0);
     return engine_records_with_prefix(engine, &tag, sizeof(tag), load_record, lease_table, err);
+}
+
+int lease_table_verify_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                              size_t value_bytes, struct ms_err *err)
+{
+    struct lease decoded;
+
+    return decode_lease(name, name_bytes, value, value_bytes, &decoded, err);
 }
 
 /* ---- changes ------------------------------------------------------------------------------- */

@@ -78,6 +78,10 @@ void lease_table_destroy(struct lease_table *lease_table);
  */
 int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err);
 
+/* Returns MS_ECORRUPT if lease_table_load() could not decode this lease record. */
+int lease_table_verify_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                              size_t value_bytes, struct ms_err *err);
+
 /* Sets the listener, which is borrowed. Pass NULL to remove it. */
 void lease_table_set_listener(struct lease_table *lease_table,
                               const struct lease_table_listener *listener);

@@ -299,6 +299,15 @@ static int export_history(struct engine_snapshot *snapshot, const struct engine_
     return MS_OK;
 }
 
+int memory_snapshot_records(struct engine_snapshot *snapshot,
+                            const struct engine_record_range *range, engine_record_visitor *visit,
+                            void *ctx, struct ms_err *err)
+{
+    assert(!snapshot->exported);
+    return memory_walk_records(snapshot->engine->db, ms_memdb_read_txn(snapshot->read), range,
+                               visit, ctx, err);
+}
+
 int memory_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                            struct ms_err *err)
 {

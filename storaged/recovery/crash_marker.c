@@ -68,3 +68,10 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
     }
     return MS_OK;
 }
+
+int crash_marker_set(struct ms_err *err)
+{
+    return write(marker, "x", 1) == 1
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot write the crash marker");
+}

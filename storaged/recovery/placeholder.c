@@ -32,13 +32,27 @@ static bool has_other_voter(const struct engine_snapshot_info *info, node_id sel
     return false;
 }
 
+int placeholder_install(struct engine *engine, const struct engine_snapshot_info *info,
+                        struct ms_err *err)
+{
+    struct engine_snapshot_info empty = *info;
+    struct engine_sink sink;
+    int rc = engine_install_begin(engine, &sink, err);
+
+    empty.meta.keys = 0;
+    empty.compacted_to = empty.meta.compact_revision;
+    if (rc == MS_OK) {
+        rc = version_record_export(&sink, info->cluster_version, err);
+    }
+    return rc == MS_OK ? engine_install_finish(engine, &empty, err) : rc;
+}
+
 static int create(const struct ms_config *config, const struct engine_snapshot_info *info,
                   struct ms_err *err)
 {
     char path[MS_CONFIG_PATH_BYTES];
     struct state_dir *dir = NULL;
     struct engine *engine = NULL;
-    struct engine_sink sink;
     int rc = node_dirs_path(config, NODE_DIR_PLACEHOLDER, path, err);
 
     if (rc == MS_OK) {
@@ -48,37 +62,41 @@ static int create(const struct ms_config *config, const struct engine_snapshot_i
         rc = state_dir_reset(dir, &engine, err);
     }
     if (rc == MS_OK) {
-        rc = engine_install_begin(engine, &sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = version_record_export(&sink, info->cluster_version, err);
-    }
-    if (rc == MS_OK) {
-        rc = engine_install_finish(engine, info, err);
+        rc = placeholder_install(engine, info, err);
     }
     engine_close(engine);
     state_dir_close(dir, false);
     return rc;
 }
 
-bool placeholder_begin(const struct ms_config *config, struct engine *corrupt,
-                       uint32_t cluster_version, struct quarantine *quarantine,
-                       const struct ms_err *cause)
+void placeholder_describe(struct engine *corrupt, uint32_t cluster_version,
+                          struct engine_snapshot_info *out)
+{
+    *out = (struct engine_snapshot_info){.cluster_version = cluster_version};
+    engine_meta(corrupt, &out->meta);
+    if (engine_conf(corrupt, out->conf, &out->conf_bytes, NULL) != MS_OK) {
+        out->conf_bytes = 0;
+    }
+}
+
+bool placeholder_is_used(const struct quarantine *quarantine)
+{
+    return quarantine->has_placeholder && quarantine->index == 0;
+}
+
+bool placeholder_begin(const struct ms_config *config, const struct engine_snapshot_info *corrupt,
+                       struct quarantine *quarantine, const struct ms_err *cause)
 {
     const struct quarantine next = {
         .is_active = true, .has_placeholder = true, .is_copy = quarantine->is_copy};
-    struct engine_snapshot_info info = {.cluster_version = cluster_version};
     struct ms_err err = {.status = MS_OK};
 
-    if (quarantine->has_placeholder || cluster_version < MS_CLUSTER_VERSION_2 ||
-        engine_conf(corrupt, info.conf, &info.conf_bytes, NULL) != MS_OK ||
-        !has_other_voter(&info, config->id)) {
+    if (placeholder_is_used(quarantine) || corrupt->cluster_version < MS_CLUSTER_VERSION_2 ||
+        !has_other_voter(corrupt, config->id)) {
         return false;
     }
-    engine_meta(corrupt, &info.meta);
-    info.meta.keys = 0;
-    info.compacted_to = info.meta.compact_revision;
-    if (create(config, &info, &err) != MS_OK || quarantine_store(config, &next, &err) != MS_OK) {
+    if ((config->storage != MS_STORAGE_MEMORY && create(config, corrupt, &err) != MS_OK) ||
+        quarantine_store(config, &next, &err) != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "cannot begin the repair of the corrupt state", &err);
         return false;
     }

@@ -18,7 +18,7 @@
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/engine/state_epochs.h"
-#include "storaged/snapshot/files.h"
+#include "storaged/snapshot/writer.h"
 
 #define CHECKSUM_OFFSET 24
 #define FILE_BYTES      32
@@ -157,16 +157,34 @@ bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term
 
 /* ---- the diverged state ---- */
 
+/* Context argument for produce_dump(). */
+struct dump {
+    const struct engine *engine;
+    struct engine_snapshot *snapshot;
+};
+
+static int produce_dump(void *ctx, const struct snapshot_output *output, uint64_t *content_bytes,
+                        struct ms_err *err)
+{
+    const struct dump *dump = ctx;
+
+    return snapshot_writer_dump(dump->engine, dump->snapshot, output, content_bytes, err);
+}
+
 static int write_snapshot(const char *path, const struct engine *engine,
                           struct engine_snapshot *snapshot, const atomic_bool *cancel,
                           struct ms_err *err)
 {
     struct snapshot_files *files = NULL;
+    struct dump dump = {.engine = engine, .snapshot = snapshot};
+    struct engine_snapshot_info info;
     struct snapshot_file file;
     int rc = snapshot_files_open(path, &files, err);
 
     if (rc == MS_OK) {
-        rc = snapshot_files_write(files, engine, snapshot, cancel, &file, err);
+        engine_snapshot_info(engine, snapshot, &info);
+        file = (struct snapshot_file){.index = info.meta.applied, .term = info.meta.applied_term};
+        rc = snapshot_files_put(files, &file, cancel, produce_dump, &dump, err);
     }
     snapshot_files_close(files);
     return rc;
@@ -212,6 +230,25 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
     }
     if (rc == MS_OK) {
         rc = write_snapshot(path, engine, snapshot, cancel, err);
+    }
+    ms_file_close(dir_fd);
+    return rc;
+}
+
+int quarantine_keep_file(const struct ms_config *config, const struct snapshot_file *file,
+                         struct ms_err *err)
+{
+    char name[SNAPSHOT_NAME_BYTES];
+    char from[sizeof(NODE_DIR_SNAPSHOTS) + SNAPSHOT_NAME_BYTES];
+    char to[sizeof(NODE_DIR_DIVERGED) + SNAPSHOT_NAME_BYTES];
+    int dir_fd;
+    int rc = open_node_dir(config, &dir_fd, err);
+
+    snapshot_files_name(file, name);
+    (void)snprintf(from, sizeof(from), NODE_DIR_SNAPSHOTS "/%s", name);
+    (void)snprintf(to, sizeof(to), NODE_DIR_DIVERGED "/%s", name);
+    if (rc == MS_OK && linkat(dir_fd, from, dir_fd, to, 0) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot create %s/%s", config->node_dir, to);
     }
     ms_file_close(dir_fd);
     return rc;

@@ -28,6 +28,7 @@
 #include "common/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/log/store.h"
+#include "storaged/snapshot/files.h"
 
 struct quarantine {
     bool is_active;
@@ -85,9 +86,15 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
                           const atomic_bool *cancel, struct ms_err *err);
 
 /*
- * Moves the state directories of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier
- * attempt has already saved a state there, deletes the engine's state directories instead. Returns
- * MS_ENOSPC or MS_EIO on failure.
+ * Keeps one of the member's snapshot files in NODE_DIR_DIVERGED as a hard link. May be called from
+ * any thread. Returns MS_ENOSPC or MS_EIO on failure.
+ */
+int quarantine_keep_file(const struct ms_config *config, const struct snapshot_file *file,
+                         struct ms_err *err);
+
+/*
+ * Moves the states of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier attempt has
+ * already filled that directory, deletes them instead. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
 

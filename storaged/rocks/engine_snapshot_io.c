@@ -289,6 +289,14 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
     return rc;
 }
 
+int rocks_engine_snapshot_records(struct engine_snapshot *snapshot,
+                                  const struct engine_record_range *range,
+                                  engine_record_visitor *visit, void *ctx, struct ms_err *err)
+{
+    assert(!snapshot->exported);
+    return rocks_engine_walk_records(snapshot->engine->db, snapshot->view, range, visit, ctx, err);
+}
+
 int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                                  struct ms_err *err)
 {

@@ -38,6 +38,7 @@ static const char *const passive[] = {"--state-check-interval", "0", NULL};
 static const char *const passive_rocksdb[] = {"--state-check-interval", "0", "--storage", "rocksdb",
                                               NULL};
 static char value[VALUE_BYTES + 1];
+static const char *marker = MARKER;
 static struct http_response response;
 
 static struct node *node_at(size_t at)
@@ -127,9 +128,9 @@ static size_t flip_range(int fd, off_t from, size_t len_bytes, char byte)
     size_t count = 0;
 
     for (char *at = bytes;
-         got > 0 && (at = memmem(at, (size_t)(bytes + got - at), MARKER, strlen(MARKER))) != NULL;
+         got > 0 && (at = memmem(at, (size_t)(bytes + got - at), marker, strlen(marker))) != NULL;
          count++) {
-        at += strlen(MARKER);
+        at += strlen(marker);
         cr_assert_eq(pwrite(fd, &byte, 1, from + (at - bytes)), 1);
     }
     free(bytes);
@@ -524,6 +525,32 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
     WAIT_FOR(node_log_has(node_at(at), LOG_CORRUPT));
     assert_corruption_repaired(at);
     finish();
+}
+
+/* The snapshot can be loaded, but no state that is built from it can apply the revocation. */
+Test(divergence, corruption_in_a_snapshot_is_repaired_when_an_apply_finds_it)
+{
+    /* In little-endian order, the bytes of this lease id spell "leaseid!". */
+    static const char lease[] = "{\"ID\":2406163985371063660,\"TTL\":600}";
+    static const char put[] = "{\"key\":\"aw==\",\"lease\":2406163985371063660}";
+    char output[1024];
+    size_t leader;
+    size_t at;
+
+    begin_idle(NODES, passive);
+    leader = cluster_state_wait_leader(&cluster);
+    at = next_of(leader);
+    WAIT_FOR(request(at, "POST", "/v3/lease/grant", lease) == 200 ||
+             request(at, "POST", "/v3/kv/put", put) == 200);
+    WAIT_FOR(request(at, "POST", "/v3/kv/put", put) == 200);
+    marker = "leaseid";
+    flip_in_lmdb(at, 'X');
+    WAIT_FOR(node_command(
+                 (const char *const[]){node_ctl(), "-S", node_at(at)->admin_path, "snapshot", NULL},
+                 output, sizeof(output)) == 0);
+    WAIT_FOR(request(leader, "POST", "/v3/lease/revoke", lease) == 200 || response.status == 404);
+    assert_corruption_repaired(at);
+    finish_idle();
 }
 
 Test(divergence, hash_kv_reports_the_compact_revision)

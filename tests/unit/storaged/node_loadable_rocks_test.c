@@ -1,0 +1,8 @@
+/*
+ * Runs the tests of a corrupt state with both the state and the log in RocksDB.
+ */
+#define TESTS_ON_DISK
+#define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB
+#define FIXTURE_RAFT_LOG MS_RAFT_LOG_ROCKSDB
+
+#include "tests/unit/storaged/node_loadable_test.c" /* NOLINT(bugprone-suspicious-include) */
