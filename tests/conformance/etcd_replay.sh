@@ -21,8 +21,9 @@ replay() (
     storage=$1 group=$2 here=$work/$1-$2
     mkdir "$here"
     read -r port peer < <("$ports" 2)
+    # The recorded etcd allowed all origins, which metastore does not do by default.
     "$build/metastore" --data-dir "$here/data" --memory-dir "$here" --port "$port" --storage "$storage" \
-        --watch-progress-notify-interval 1s --cluster "http://127.0.0.1:$peer" 2>"$here/log" &
+        --watch-progress-notify-interval 1s --cors '*' --cluster "http://127.0.0.1:$peer" 2>"$here/log" &
     node=$!
     trap 'kill "$node" 2>/dev/null; wait "$node"' EXIT
     for _ in $(seq 600); do

@@ -611,7 +611,7 @@ static int fill_with_small_keys(void)
  */
 Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
 {
-    static const char request[] = "DELETE /fill/?prefix=true HTTP/1.1\r\nHost: node\r\n\r\n";
+    static const char request[] = "DELETE /fill/?prefix=true HTTP/1.1\r\nHost: localhost\r\n\r\n";
     char path[FILES_PATH_BYTES];
     char options[64];
     int fd;
@@ -621,7 +621,7 @@ Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_
     }
     cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=26m"), 0);
     node_start(&node, "--memory-limit", "8M", "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
-    /* storaged pauses after it has visited this many keys, which must not hide the lack of space.
+    /* Write enough keys that storaged pauses during the delete. The pause must not hide the error.
      */
     cr_assert_gt(fill_with_small_keys(), 20000);
     fd = http_raw_connect(node.port);
