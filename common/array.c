@@ -22,7 +22,10 @@ int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_byte
     while (count < wanted) {
         count *= 2;
     }
-    /* Copy the caller's array pointer with memcpy(), because it can point to any object type. */
+    /*
+     * `items` can be the address of a pointer of any type. Reading that pointer through a void **
+     * would break C's aliasing rules, so use memcpy().
+     */
     memcpy(&array, items, sizeof(array));
     grown = reallocarray(array, count, item_bytes);
     if (grown == NULL) {

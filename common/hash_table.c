@@ -1,8 +1,8 @@
 /*
- * A chained hash table that uses linear hashing. The table grows by splitting one bucket at a time.
- * A round ends when every bucket has been split, which doubles the table. Buckets below the index
- * table->split have been split in the current round, and use one more bit of the hash than the
- * others.
+ * A chained hash table that uses linear hashing. The table grows by splitting one bucket in two at
+ * a time. Splitting every bucket once is called a round, and doubles the table. Buckets below the
+ * index table->split have already been split in the current round. They use one more bit of the
+ * hash than the unsplit buckets.
  */
 #include "common/hash_table.h"
 

@@ -1,11 +1,12 @@
 /*
  * Formats each log line in a stack buffer and writes it with one system call.
  *
- * An overlong line is truncated between characters, never inside an escape sequence, and ends in
- * truncated=true. Every line therefore remains parsable.
+ * An overlong line is truncated and ends in truncated=true. The cut never splits a character or an
+ * escape sequence, so the line can still be parsed.
  *
- * A line is dropped if writing it would block, because a blocked reader (a terminal after Ctrl-S, a
- * hung log collector) must not stop the node. The number of dropped lines is logged later.
+ * Logging must not stop the node, even if nobody reads the output, as with a paused terminal or a
+ * hung log collector. A line is therefore dropped if writing it would block. The number of dropped
+ * lines is logged later.
  */
 #include "common/log.h"
 
@@ -271,9 +272,11 @@ static void put_line_suffix(struct line *line)
 }
 
 /*
- * Returns true if a write to standard error would not block. The write can still block briefly if
- * another process fills the pipe after this check. O_NONBLOCK would prevent the blocking, but the
- * flag would affect every process that shares standard error, including the user's shell.
+ * Returns true if standard error can accept a write without blocking. If another process fills the
+ * pipe after this check, the write can still block briefly.
+ *
+ * O_NONBLOCK is not used, because it would affect every process that shares standard error,
+ * including the user's shell.
  */
 static bool stderr_is_writable(void)
 {

@@ -1,9 +1,12 @@
 /*
- * Outages: the reasons why a member knows that it cannot serve current data.
+ * An outage is a reason why a member knows that it cannot serve current data.
  *
- * apid determines the outage (apid/store/outage.h) and reports it to clients, in /readyz, in the
- * log and in the metric metastore_outage, which the status command reads. Some outages, called
- * halts, can be detected only by storaged, which reports them to apid by setting api_links.halt.
+ * apid determines the current outage (apid/store/outage.h). It reports the outage to clients, in
+ * /readyz, in log messages and in the metric metastore_outage. The status command reads that
+ * metric.
+ *
+ * Only storaged can detect some outages. These are called halts, and storaged passes them to apid
+ * in api_links.halt.
  */
 #ifndef METASTORE_COMMON_OUTAGE_H
 #define METASTORE_COMMON_OUTAGE_H

@@ -19,9 +19,10 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_
                   int *out_fd, struct ms_err *err);
 
 /*
- * Maps the whole memfd. The caller keeps fd and must munmap() the mapping with size_bytes. Returns
- * MS_ECORRUPT if the memfd is not sealed or its size differs from size_bytes. Accessing such a
- * memfd could fault.
+ * Maps the whole memfd. The caller keeps fd and must munmap() the mapping with size_bytes.
+ *
+ * Returns MS_ECORRUPT if the memfd's size differs from size_bytes or is not sealed against changes.
+ * An access beyond the end of the memfd would crash the process.
  */
 int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err);
 

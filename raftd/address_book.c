@@ -5,8 +5,8 @@
  *        0    8  conf_index of the sender's membership
  *        8    .  peer URL, a zero byte, client URLs
  *
- * Two members that have both moved to new peer URLs cannot reach each other. Other nodes must tell
- * them the new URLs. A node that is connected to a moved member therefore sends a
+ * If two members both move to new peer URLs, each knows only the other's old URL, so a third node
+ * must pass on the new URLs. A node that is connected to a moved member therefore sends a
  * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout:
  *
  *        0    8  id of the moved member
@@ -59,8 +59,8 @@ static struct member_address *address_for(struct address_book *book, node_id id)
 
 /*
  * Adds the URL that a member advertised to the `contacts` list, and returns the list's new length.
- * The advertised URL becomes the member's primary URL if the member has a newer cluster
- * configuration than this node. Otherwise it is only a fallback.
+ * If the member has a newer cluster configuration than this node, the advertised URL is dialed
+ * first. Otherwise it is dialed only as a fallback.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -99,8 +99,8 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Use the member list in admission.conf rather than the applied membership. Until all
-         * bootstrap entries are applied, the applied membership lacks some initial members.
+         * Look up the member in admission->conf, which lists all initial members from the start.
+         * The applied membership lacks some of them until all bootstrap entries are applied.
          */
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {

@@ -32,7 +32,7 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied)
 
 /*
  * Returns true if there is no leader, or if the leader has been known for less than an election
- * timeout. The leader might then still be about to raise the cluster version.
+ * timeout. In both cases, a leader might not have had time to raise the cluster version yet.
  */
 static bool leader_is_new(const struct cluster_version *version, struct ms_instant now)
 {

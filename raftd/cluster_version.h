@@ -2,13 +2,13 @@
  * Raises the cluster version (common/version.h), and keeps commands that require a later version
  * out of the Raft log.
  *
- * If a member allows a later version than the current one, it reports its highest allowed version
- * to the leader on every tick. The leader proposes the highest version that all members allow,
- * including learners. A report expires after an election timeout, so the version is not raised
- * while a member is down or has been rolled back to an older build.
+ * A member that is ready for a later version reports its highest allowed version to the leader on
+ * every tick. The leader proposes the highest version that all members allow, including learners. A
+ * report expires after an election timeout. The version is therefore not raised while a member is
+ * down or has been rolled back to an older build.
  *
- * Each node checks only the commands of its own workers. The leader need not check forwarded
- * commands, because the sender has already applied the version that they require.
+ * Each node checks the commands of its own workers against the version that it has applied. The
+ * version never decreases, so the leader does not need to check forwarded commands again.
  */
 #ifndef METASTORE_RAFTD_CLUSTER_VERSION_H
 #define METASTORE_RAFTD_CLUSTER_VERSION_H

@@ -9,9 +9,9 @@
 #include "common/log.h"
 
 /*
- * A follower that is low on disk space still accepts this many bytes of put commands. Entries
- * arrive in log order, so the follower must accept those puts before it can receive a later delete
- * that frees space.
+ * Number of bytes of put commands that a follower still accepts after it becomes low on disk space.
+ * A delete that would free space might follow those puts in the log, and the follower cannot
+ * receive the delete without them.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -50,8 +50,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if voters whose disk space is at `level` or worse prevent a quorum. That is the case
- * if there is at least one such voter, and the other connected voters are not a majority.
+ * Returns true if no quorum can be formed without a voter whose disk space is at `level` or worse.
+ * Only connected voters count toward the quorum. Returns false if no voter has that little space.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -79,8 +79,8 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the disk space level of the quorum that has the most space. The level of a quorum is the
- * level of its member with the least space. This node must be the leader.
+ * Returns the best disk space level that a whole quorum has: every member of some quorum is at this
+ * level or better. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -1,15 +1,14 @@
 /*
  * Disk pressure: decides whether the local node and a quorum have enough disk space for a command.
  *
- * If the other voters form a quorum, a follower that is low on disk space stops accepting entries
- * and falls behind. If the quorum depends on members that are low on space, the leader rejects
- * commands that grow the store. Otherwise those members would fill their disks, and not even a
- * delete could be committed.
+ * A follower that is low on disk space stops accepting entries and falls behind, provided that the
+ * other voters form a quorum. If they do not, the leader rejects commands that grow the store.
+ * Otherwise the follower's disk would fill up, and not even a delete could be committed.
  *
- * A write stall is a temporary shortage of disk space that storaged resolves by itself. raftd
- * buffers nothing during the stall. Instead, the apids later resend their proposals, and the leader
- * resends its entries. A write stall is not reported as a stalled disk, because no log write is
- * outstanding. Reads, deletes and lease renewals continue.
+ * In a write stall, storaged pauses writes while it frees disk space by itself. Reads, deletes and
+ * lease renewals continue. raftd does not buffer the other writes: the apids resend their proposals
+ * later, and the leader resends its entries. No log write is left pending, so the check for a
+ * stalled disk is not triggered.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -39,8 +38,8 @@ struct disk_pressure {
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Disk space level of the quorum that has the most space. The level of a quorum is the level of
-     * its member with the least space. Always MS_LOG_SPACE_OK unless this node is the leader.
+     * The best disk space level that a whole quorum has: every member of some quorum is at this
+     * level or better. Always MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */

@@ -37,8 +37,8 @@ void election_start(struct election *election, enum election_history history, st
     }
     /*
      * Start an election immediately if this node was the leader when raftd last stopped, or if it
-     * is the first member of a new cluster. In both cases, no other node will campaign before the
-     * election timeout.
+     * is the first member of a new cluster. In both cases the cluster has no leader, and the other
+     * nodes would wait a full election timeout before campaigning.
      */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);
@@ -89,11 +89,15 @@ static uint64_t campaign_rank(const struct election *election, const struct ms_c
 }
 
 /*
- * Followers need not wait for the election timeout if connections to the leader fail with
- * "connection refused". The voters campaign one after another to avoid a split vote. This is safe
- * even if the leader is alive and a firewall rejected the connection, because the other voters then
- * reject the pre-vote. If lease reads are enabled, the node always waits, because the leader lease
- * depends on the full election timeout.
+ * Schedules an early campaign when connections to the leader fail with "connection refused", so
+ * that the cluster does not wait for the election timeout. The voters campaign one after another to
+ * avoid a split vote.
+ *
+ * The leader might be alive behind a firewall that rejected the connection. The campaign is then
+ * harmless, because the other voters reject the pre-vote.
+ *
+ * With lease reads, no early campaign is scheduled. The leader lease relies on followers waiting
+ * for the full election timeout.
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now)
@@ -112,10 +116,12 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
- * A sole voter campaigns without waiting for the election timeout. However, a recently removed
- * voter might still hold a leader lease, so the sole voter waits until that lease has expired. No
- * node campaigns while a configuration change is committed but not yet applied, because the core
- * would not start the election.
+ * Returns true if this node should campaign now, without waiting for the election timeout. That
+ * applies to a sole voter, and to a node whose scheduled early campaign is due.
+ *
+ * Even a sole voter waits until any leader lease has expired, because a recently removed leader
+ * might still hold one. The node also waits until all committed configuration changes are applied,
+ * because the core would not start an election before then.
  */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now)

@@ -1,10 +1,12 @@
 /*
  * Election timing: tracks the current leader, and decides when this node is allowed to vote and
- * when it campaigns without waiting for the core's election timeout.
+ * when it campaigns early, meaning before the core's election timeout.
  *
  * A node campaigns early if it is the sole voter, if it was the leader before raftd restarted, if
- * it is the first member of a new cluster, or if its leader is down. A node neither campaigns nor
- * votes while a leader lease might depend on its promise not to vote (read_lease.h).
+ * it is the first member of a new cluster, or if its leader is down.
+ *
+ * With lease reads, a follower promises the leader not to vote for another node for some time
+ * (read_lease.h). During that time, the follower does not campaign either.
  */
 #ifndef METASTORE_RAFTD_ELECTION_H
 #define METASTORE_RAFTD_ELECTION_H
@@ -30,8 +32,8 @@ struct election {
     /* End of the period in which the node campaigns without waiting for the election timeout. */
     struct ms_instant early_until;
     /*
-     * True if the node is allowed to try again to campaign before the election timeout. A tick or
-     * another event since the last attempt sets this flag.
+     * True if the node is allowed one more attempt to campaign before the election timeout. Each
+     * attempt clears the flag, and the next tick or new peer connection sets it again.
      */
     bool early_due;
     /*

@@ -1,7 +1,7 @@
 /*
- * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock.
- * While this process is paused, it receives no messages but the clock keeps running. Reading the
- * clock would make the pause look like a failure of other members.
+ * The checks for a silent leader and a stalled quorum measure time in ticks, not with the clock. If
+ * this process is suspended, it receives no messages while the clock keeps running, so the other
+ * members would appear to have failed. Ticks stop together with the process.
  */
 #include "raftd/health.h"
 
@@ -17,9 +17,9 @@
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Number of election timeouts in which the commit index must stand still before the quorum is
- * reported as stalled. A leader with a stalled disk needs less time than this to notice the stall
- * and transfer leadership.
+ * Number of election timeouts for which the commit index must stand still before the quorum is
+ * reported as stalled. If only the leader's disk is stalled, the leader transfers leadership within
+ * this time, so the quorum is not blamed.
  */
 #define COMMIT_TIMEOUTS 3u
 
@@ -32,7 +32,10 @@ static void check_disk(struct health *health, uint64_t waits_ms, bool has_storag
     const bool stalled = waits_ms > health->config->election_timeout_ms;
     const bool blamed_disk = health->log_stalled && health->restart_ticks == 0;
 
-    /* A restarted storaged gets an election timeout for the writes that have waited for it. */
+    /*
+     * Writes also wait while storaged restarts. Attribute delayed writes to the restart rather than
+     * to the disk, until one election timeout after storaged is back.
+     */
     if (!has_storaged) {
         health->restart_ticks = health->election_ticks;
     } else if (health->restart_ticks > 0) {
@@ -145,10 +148,12 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 }
 
 /*
- * Returns true if the leader of `term` lacks entries that are committed on this node. This node
- * records its commit index when it learns of a leader. If that leader later returns a read index
- * below the recorded index, the leader lacks entries. Comparing terms is not enough, because a
- * cluster that was bootstrapped twice reuses the same terms.
+ * Returns true if the leader of `term` lacks entries that are committed on this node.
+ *
+ * When this node learns of a leader, it records its own commit index. A valid leader has all
+ * committed entries, so it never returns a read index below the recorded index. A lower read index
+ * can come from a cluster that was bootstrapped a second time. Comparing terms would not detect
+ * that case, because the second cluster reuses the same term numbers.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {

@@ -1,12 +1,13 @@
 /*
  * History holds: keep automatic history compaction from removing revisions that readers on any
- * member still need. A hold is the oldest revision that a reader needs. This module reports this
- * node's hold to the other members and collects their reports.
+ * member still need. A hold is the oldest revision that a reader needs.
  *
- * The apids publish their holds in the shared metrics page. raftd publishes the lowest hold of the
- * peers in the same page, where storaged reads it. Every member receives the reports, so a new
- * leader already knows them. A report expires unless it is repeated, so a member that is down or
- * partitioned cannot block compaction.
+ * The local apids publish their holds in the shared metrics page, and this module reports the
+ * lowest one to the other members. In the other direction, it writes the lowest hold that any peer
+ * reported to the same page, where storaged reads it.
+ *
+ * Reports go to every member, so that a new leader already has them. A report expires unless it is
+ * repeated, so a member that is down or partitioned cannot block compaction.
  */
 #ifndef METASTORE_RAFTD_HISTORY_HOLDS_H
 #define METASTORE_RAFTD_HISTORY_HOLDS_H
@@ -52,9 +53,10 @@ void history_holds_init(struct history_holds *holds, node_id self,
 
 /*
  * Expires old reports from peers, and tells the members in `conf` the oldest revision that this
- * node's readers need. Call this function on every tick. Pass true for is_stalled if the node
- * cannot store new entries. Its readers then make no progress, so the node reports that it needs no
- * old revision.
+ * node's readers need. Call this function on every tick.
+ *
+ * Set is_stalled if the node cannot store new entries. Its readers then cannot advance and would
+ * block compaction indefinitely, so the node reports that it needs no old revision.
  */
 void history_holds_tick(struct history_holds *holds, const struct ms_conf_state *conf,
                         bool is_stalled, struct ms_instant now);

@@ -220,8 +220,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
         /*
-         * This node's state has diverged, so give up leadership. The node is still allowed to
-         * campaign, because it might be the only member of a quorum that has the complete log.
+         * This node's state has diverged, so give up leadership. Do not forbid future campaigns,
+         * though. If no other reachable voter has the complete log, only this node can win an
+         * election.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {

@@ -95,8 +95,8 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (removes_own_vote(node, change) &&
         leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
         /*
-         * Drop the proposal, because this node transfers its leadership first. The request to
-         * remove or demote this node is then retried with the next leader.
+         * This change would remove or demote the leader itself, so a leadership transfer is running
+         * first. Drop the proposal. The request is retried with the next leader.
          */
         return MS_EDROPPED;
     }

@@ -1,10 +1,12 @@
 /*
  * Fetches a snapshot for a member whose state has diverged (storaged/recovery/quarantine.h).
  *
- * The member asks the leader, which responds with an ordinary snapshot transfer. The member's log
- * usually contains the snapshot's entries already, so the core ignores the MsgSnap and leaves the
- * log unchanged. storaged keeps the snapshot file and rebuilds its state from that file. The
- * request message contains the lowest acceptable snapshot index, as 8 little-endian bytes.
+ * The member sends the leader a request that holds the lowest acceptable snapshot index, as 8
+ * little-endian bytes. The leader responds with an ordinary snapshot transfer.
+ *
+ * The member's Raft core usually ignores the MsgSnap, because its log already contains the entries
+ * that the snapshot covers. The repair does not depend on the core: storaged keeps the received
+ * snapshot file and rebuilds its state from that file.
  */
 #include <string.h>
 
@@ -89,8 +91,8 @@ int raftd_node_handle_repair_request(struct raftd_node *node, node_id from, cons
         index = node->log_first_index - 1;
     }
     /*
-     * Send nothing until storaged has opened a snapshot. The member repeats its request in the
-     * meantime. storaged does not provide a snapshot if its own state might have diverged.
+     * Send the snapshot if storaged has one open. Otherwise send nothing; the requesting member
+     * will ask again. storaged opens no snapshot while this node's own state might have diverged.
      */
     if (snapshot_exchange_newest(node->snapshots, index + 1, &message.snapshot) == MS_OK) {
         message.term = basic.term;

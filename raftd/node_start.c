@@ -93,8 +93,8 @@ static int check_consistency(struct raftd_node *node)
     raft_index applied = node->apply.applied;
 
     /*
-     * If the log starts with a snapshot, storaged installs that snapshot before reporting its
-     * state. A gap between the state machine and the log is therefore an error.
+     * The log must continue where the state machine ends. A pending snapshot cannot explain a gap,
+     * because storaged installs such a snapshot before it reports its state.
      */
     if (applied > state->last_index || applied + 1 < state->first_index) {
         return raftd_node_fail(
@@ -119,10 +119,10 @@ static int check_consistency(struct raftd_node *node)
 }
 
 /*
- * Returns the highest index known to be committed. The commit index in the log can be stale,
- * because a change of the commit index alone does not trigger a sync. Two other indexes are also
- * known to be committed: the applied index, and the commit index that the previous raftd process
- * wrote to the status page.
+ * Returns the highest index known to be committed. This is the maximum of the commit index stored
+ * in the log, the applied index, and the commit index that the previous raftd process left on the
+ * status page. The value in the log alone can be stale, because the log is not synced when only the
+ * commit index changes.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {

@@ -17,8 +17,8 @@
  *   - A voter that forgets its leader still honors its guarantee (election.c).
  *   - A leader that sends MsgTimeoutNow has no lease for the rest of the term.
  *
- * The lease is revoked as soon as a leadership transfer starts, because voters ignore their
- * guarantee during a transfer.
+ * A leadership transfer is the one case in which voters may vote despite their guarantee. The
+ * leader therefore revokes its lease as soon as a transfer starts.
  */
 #ifndef METASTORE_RAFTD_READ_LEASE_H
 #define METASTORE_RAFTD_READ_LEASE_H
@@ -80,9 +80,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
- * does not report which voters confirmed a renewal of the leader lease. To be safe, each pending
- * renewal extends the lease only by the shortest promise from any voter.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. Each pending
+ * renewal of the leader lease relies on the shortest promise from any voter. It cannot consider
+ * only the voters that confirmed it, because the Raft core does not report who they are.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

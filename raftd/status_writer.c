@@ -48,13 +48,13 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * Returns the commit index to publish on the status page. The page outlives this process. If both
- * raftd and storaged restart, all entries in the log on disk up to this index are treated as
+ * Returns the commit index to publish on the status page. The page outlives this process. After a
+ * restart of both raftd and storaged, every entry on disk up to the published index is treated as
  * committed.
  *
- * A follower's log on disk can still end in old entries that the leader has since replaced. Those
- * entries must not be treated as committed, so a follower publishes only an index that is durable
- * locally. A leader needs no such limit, because it never overwrites its own entries.
+ * A follower's disk can still hold old, uncommitted entries whose replacements from the leader are
+ * not written yet. A follower therefore publishes at most the index up to which its current log is
+ * durable. A leader needs no such limit, because it never overwrites its own entries.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -116,11 +116,10 @@ void status_writer_update(struct status_writer *status_writer,
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
-     * A sole voter serves reads without a ReadIndex request, but only if two conditions hold.
-     * First, an entry from its current term must be committed. Until then, its commit index might
-     * not cover writes that were acknowledged before a restart. Second, the state machine must have
-     * applied the latest membership change. Until then, this node might not have applied writes
-     * that a former member acknowledged.
+     * A leader that is the only voter can serve reads without a ReadIndex request, once it is sure
+     * to see all acknowledged writes. For writes from before a restart, it must have committed an
+     * entry in its current term. For writes that a former member acknowledged, its state machine
+     * must have applied the latest membership change.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

@@ -53,9 +53,12 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes, the engine's peak size without compacted history. Only the engine's size
- * beyond needed_bytes counts as reclaimable. The size of the compacted history would be an
- * overestimate, because RocksDB's automatic compactions already reclaim some of it.
+ * Updates needed_bytes, the disk space that the engine needs for data other than compacted history.
+ * It is estimated as the peak of the engine's size minus the compacted history. Any space that the
+ * engine uses beyond needed_bytes counts as reclaimable.
+ *
+ * Simply counting all compacted history as reclaimable would be an overestimate, because RocksDB's
+ * automatic compactions reclaim some of it.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -129,9 +132,10 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 
 /*
  * Returns the disk space that the Raft log must leave free for snapshots or for the on-disk engine.
- * While a snapshot is being written, this is the sum of two amounts. The first is the unwritten
- * part of that snapshot. The second is the size of the next snapshot minus the space that the
- * current snapshot will free.
+ *
+ * While a snapshot is being written, space is needed both for its unwritten part and for the next
+ * snapshot. The space that will be freed when the current snapshot completes is subtracted from the
+ * amount for the next snapshot.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -263,16 +267,16 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * Do not stall writes. No entry has been applied since the last snapshot or flush, so the
-         * log cannot be compacted until more entries are committed. Committing them may require
-         * more appends, which a stall would block.
+         * Do not stall writes, because the stall might never end. Only a log compaction could end
+         * it, and there is nothing to compact until an entry after the last snapshot or flush is
+         * applied. Committing that entry can require more appends, which the stall would block.
          */
         return false;
     }
     if (is_on_disk(budget)) {
         /*
-         * allow more log growth, because a snapshot that is being sent to a follower delays log
-         * compaction
+         * Allow the log to grow at least as large as the state. While a snapshot is being sent to a
+         * follower, the entries that follow the snapshot cannot be compacted.
          */
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
@@ -331,8 +335,8 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->history_in_newest = budget->pending.history_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
         /*
-         * stop counting the log entries that the snapshot covers, because the log thread compacts
-         * those entries before the next append
+         * Stop counting the log entries that the snapshot covers. They are still on disk, but the
+         * log thread compacts them before the next append.
          */
         budget->pending.log_bytes = 0;
         budget->newest_content_known = true;

@@ -21,9 +21,10 @@
 
 /*
  * A snapshot or flush is due when the Raft log has grown by DISK_BUDGET_LOG_FACTOR times the size
- * of the last snapshot, and by at least DISK_BUDGET_LOG_BYTES. The minimum keeps small writes,
- * which consist mostly of padding, from triggering frequent snapshots. On a nearly full disk the
- * threshold drops to half of the available space, but never below DISK_BUDGET_LOG_BYTES_MIN.
+ * of the last snapshot, and by at least DISK_BUDGET_LOG_BYTES. Small writes are padded on disk and
+ * make the log grow quickly, so without that minimum they would trigger frequent snapshots. On a
+ * nearly full disk the threshold drops to half of the available space, but never below
+ * DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
 #define DISK_BUDGET_LOG_BYTES     (UINT64_C(32) << 20)
@@ -43,9 +44,9 @@
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra disk space reserved for the next snapshot. The Raft log still accepts some entries after
- * space has become low, and those entries make the snapshot larger. They are the proposals already
- * in flight and, on a follower, the entries from the leader.
+ * Extra disk space reserved for the next snapshot. Even after space has become low, the Raft log
+ * accepts the proposals that are already in flight, and a follower accepts the leader's entries.
+ * Applying those entries makes the next snapshot larger.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
@@ -56,9 +57,9 @@
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /*
- * As free space runs low, a manual RocksDB compaction starts earlier than usual. It starts early
- * only if the disk is full, or if compacted history still occupies more than
- * 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
+ * A manual RocksDB compaction starts earlier than usual when free space is low. To be worth the
+ * cost, it must be able to reclaim more than 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
+ * This minimum does not apply once the disk is full.
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
@@ -72,8 +73,9 @@
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
- * Number of times to retry a manual compaction after which the disk is still full. The compaction
- * might have failed, and RocksDB does not report such failures.
+ * Number of times to retry a manual RocksDB compaction if the disk is still full afterward. RocksDB
+ * does not report whether a compaction failed, so a disk that stays full is treated as a possible
+ * failure.
  */
 #define DISK_BUDGET_COMPACTION_RETRIES 3
 
@@ -216,8 +218,8 @@ bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
  * Returns true if the snapshot on disk is probably much larger than the current state, because data
- * has since been deleted. Such a snapshot would still be kept and sent to followers as long as the
- * log contains the entries that follow it.
+ * has since been deleted. Unless it is replaced, that oversized snapshot is sent to followers for
+ * as long as the log contains the entries that follow it.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);
@@ -263,9 +265,9 @@ void disk_budget_flushed(struct disk_budget *budget, raft_index index);
 void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
 
 /*
- * Returns the index up to which the log can be compacted after a snapshot or flush at `index`. Some
- * entries before `index` are kept for slow followers. Both the number and the total size of those
- * entries are limited.
+ * Returns the index up to which the log can be compacted after a snapshot or flush at `index`. The
+ * result can be lower than `index`, because a limited number and size of entries are kept for slow
+ * followers.
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 

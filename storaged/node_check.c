@@ -6,8 +6,9 @@
  * and hashes the snapshot on a background thread. Later entries are applied in the meantime. Each
  * member reports its hash in another log entry, and apply/state_check.h compares the hashes.
  *
- * A member acts on a result only if its running storaged process computed a hash for that check. An
- * old result in a replayed log or a restored backup therefore never starts a repair.
+ * A replayed log or a restored backup can contain the result of an old check, which must not start
+ * a repair. A member therefore acts on a result only if the current storaged process computed a
+ * hash for that check.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -254,8 +255,11 @@ bool node_check_owes_alarm(const struct store_node *node)
 }
 
 /*
- * Begins a check: on the leader periodically, and on any member that wants one once it is current.
- * A repair depends on checks, so a member that is being repaired ignores an interval of 0.
+ * Proposes a new state check if one is due. The leader proposes periodic checks, and any member can
+ * propose a check that it needs. In both cases, the member must first have caught up with the log.
+ *
+ * A check interval of 0 disables checks. A member that is being repaired still proposes them,
+ * because a repair cannot finish without a check.
  */
 static void begin_if_due(struct store_node *node, struct ms_instant now)
 {
@@ -284,7 +288,10 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
                                        node->check.has_alarms || latest->decision.has_conflict)) {
         const size_t self = ms_check_find(&begin, node->options.config->id);
 
-        /* A quarantined member reports no hash, so it raises its own alarm. */
+        /*
+         * A quarantined member already knows that its state has diverged, and does not report a
+         * hash. It sets this flag instead to raise its CORRUPT alarm.
+         */
         if (is_quarantined && self < begin.count) {
             begin.members[self].flags |= MS_CHECK_DIVERGED;
         }
@@ -344,7 +351,11 @@ static void act_on_decision(struct store_node *node)
     }
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
-            return; /* A repaired member counts as a copy until its report has cleared the alarm. */
+            /*
+             * This member was repaired from another member's snapshot, so its hash is marked as a
+             * copy. Keep that mark until the member has reported the hash and its alarm is cleared.
+             */
+            return;
         }
         check->done.is_handled = true;
         if (check->done.is_copy) {
@@ -357,9 +368,9 @@ static void act_on_decision(struct store_node *node)
         }
     } else if (decision->agreeing > 1) {
         /*
-         * This member's hash differs from the hash that at least two members agree on, so start a
-         * repair. A single voter that disagrees with its learner does not cause a repair. That
-         * learner only gets a CORRUPT alarm.
+         * At least two members agree on a hash that differs from this member's hash, so start a
+         * repair. One member's hash is not enough evidence. If a learner disagrees with the only
+         * voter, the learner gets a CORRUPT alarm but is not repaired.
          */
         check->done.is_handled = true;
         ms_log(MS_LOG_ERROR,

@@ -1,12 +1,14 @@
 /*
- * Repairs a member whose state has diverged from the majority. This file covers the steps before
- * the restart that rebuilds the state. recovery/quarantine.h lists all steps.
+ * Repairs a member whose state has diverged from the majority. The repair ends with a restart that
+ * rebuilds the state from the leader's snapshot. This file covers the steps before that restart;
+ * recovery/quarantine.h lists all steps.
  *
- * During the repair, the member is in quarantine and serves no clients. The member still takes part
- * in Raft, because its log is intact and a quorum may depend on its vote. The member also keeps
- * applying entries, so that raftd can keep accepting new entries. It writes no snapshots and does
- * not compact its log. The log therefore still continues from the leader's snapshot when that
- * snapshot arrives.
+ * During the repair, the member is in quarantine and serves no clients. It still takes part in
+ * Raft, because its log is intact and a quorum may need its vote. It also keeps applying entries,
+ * so that raftd can keep accepting new ones.
+ *
+ * The member writes no snapshots and does not compact its log. The rebuild needs the entries that
+ * follow the leader's snapshot, so those entries must stay in the log.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -43,8 +45,8 @@ static void store_quarantine(struct store_node *node)
 
     if (quarantine_store(node->options.config, &node->parts.quarantine, &err) != MS_OK) {
         /*
-         * The quarantine stays in effect for this process. A restart would forget the quarantine,
-         * but the next state check would detect the divergence again.
+         * Continue despite the error: this process still enforces the quarantine. After a restart,
+         * the quarantine is lost until the next state check detects the divergence again.
          */
         ms_log_err(MS_LOG_ERROR, "cannot record the quarantine", &err);
     }
@@ -113,9 +115,11 @@ void node_repair_collect(struct store_node *node)
 /* ---- the leader's snapshot ---- */
 
 /*
- * Requires the leader's snapshot to have an index above this member's applied index. None of this
- * member's own snapshot files can then be mistaken for the leader's snapshot. Also requests a state
- * check, whose log entry advances even an idle leader to the required index.
+ * Requires the leader's snapshot to have an index above this member's applied index, so that it
+ * cannot be mistaken for one of this member's own snapshots.
+ *
+ * An idle leader might never reach that index. This function therefore also requests a state check,
+ * which adds an entry to the log.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -192,10 +196,13 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /* ---- telling the other components ---- */
 
 /*
- * Returns true if this member's state is known to be wrong. The alarm of a repaired member does not
- * count, because the check that clears it may depend on a snapshot from that member. A dispute does
- * not count either, for the same reason. Whoever installs a snapshot counts as a copy, and cannot
- * decide the dispute.
+ * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
+ *
+ * Two kinds of CORRUPT alarm do not count: the alarm of a member that has already been repaired,
+ * and the alarm for a dispute (a state check without a conclusive result). Only a later state check
+ * clears these alarms, and another member may need a snapshot from this member before it can take
+ * part in that check. Sending the snapshot cannot sway a dispute, because the receiver's hash does
+ * not count as independent evidence (see apply/state_check.h).
  */
 static bool is_wrong(const struct store_node *node)
 {
@@ -275,7 +282,10 @@ int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_er
     } else if (!quarantine->is_state_kept) {
         start_keeping(node);
     } else if (node_check_owes_alarm(node)) {
-        /* The repair waits for the alarm, so that the operator always learns of it. */
+        /*
+         * Delay the repair until this member's CORRUPT alarm has been raised, so that the operator
+         * always learns of the divergence.
+         */
     } else if (!snapshot_incoming_completed(node->in, &file) || file.index < repair->min_index) {
         wanted_index = repair->min_index;
     } else if (applier_meta(node->applier)->applied >= file.index) {

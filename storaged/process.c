@@ -143,9 +143,9 @@ static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *e
 }
 
 /*
- * Handles the supervisor's drain request, which asks a worker to finish its pending work before
- * shutdown. storaged reports completion immediately, because it only processes work that the other
- * workers have already accepted.
+ * Handles the supervisor's drain request, which asks a worker to finish the requests that it has
+ * accepted before shutdown. storaged reports completion immediately, because only the other workers
+ * accept requests.
  */
 static void on_drain(void *ctx)
 {
@@ -318,8 +318,9 @@ static void run(struct process *process)
     }
     ms_worker_set_handlers(process->worker, &handlers, process);
     /*
-     * Dispatch the control messages that arrived before the supervisor's GO message. These messages
-     * are already queued in struct ms_worker, so they do not make the control channel readable.
+     * Dispatch the control messages that arrived before the supervisor's GO message. They have
+     * already been read from the control socket and queued in struct ms_worker, so polling the
+     * socket would not report them.
      */
     ms_worker_dispatch(process->worker);
     ms_worker_ready(process->worker);

@@ -23,8 +23,9 @@ static void add_sample(struct retention *retention, const struct retention_input
         }
     }
     /*
-     * If the ring buffer is full, overwrite the newest sample. That happens only after the
-     * retention period was increased. Losing a sample is safe, because history is then kept longer.
+     * If the ring buffer is full, overwrite the newest sample. The buffer fills up only after the
+     * retention period was increased. Losing a sample is safe, because it can only delay a
+     * compaction.
      */
     if (retention->count < RETENTION_SAMPLES) {
         retention->count++;
@@ -62,8 +63,8 @@ static uint64_t forced_revision(const struct retention_input *input)
     uint64_t required;
 
     /*
-     * When the store is full, compact all history. A compaction affects every member, so a follower
-     * requests it only if that would free a significant amount of space.
+     * When the store is full, compact all history. A compaction removes history on every member, so
+     * a follower requests one only if its history takes a significant amount of space.
      */
     if (input->is_full &&
         (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {

@@ -3,12 +3,14 @@
  *
  * A revision is normally compacted only if three conditions hold: it is older than
  * --history-retention, it is not among the last --history revisions, and no reader on any member
- * still needs it. Only a lack of space overrides these conditions. Such a forced compaction removes
- * more history than necessary, so that the next compaction is not due immediately. That extra
- * removal never includes revisions that a reader still needs.
+ * still needs it.
  *
- * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk.
- * After a restart, storaged treats all existing history as if it had just been written.
+ * A lack of space forces a compaction. The history that must go to free enough space is then
+ * removed regardless of these conditions. Some further history is removed too, if no reader needs
+ * it, so that the next compaction is not due immediately.
+ *
+ * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
+ * after a restart all history counts as just written.
  */
 #ifndef METASTORE_STORAGED_RETENTION_H
 #define METASTORE_STORAGED_RETENTION_H
@@ -22,8 +24,9 @@
 #include "storaged/apply/history_size.h"
 
 /*
- * Lower limit on the retention period. When a new reader needs an old revision, this period gives
- * its member time to tell the leader before that revision is compacted.
+ * Lower limit on the retention period. A member must tell the leader which old revisions its
+ * readers need. This minimum gives that message time to arrive before the leader compacts those
+ * revisions.
  */
 #define RETENTION_MIN_MS 500
 /*

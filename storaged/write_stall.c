@@ -2,10 +2,11 @@
  * Write stalls: decides whether writes are accepted, stalled (delayed) or rejected.
  *
  * Writes stall while the checkpointer reports that snapshots, flushes or compactions have fallen
- * too far behind. Writes also stall when the disk fills up while existing data is being
- * overwritten, because compaction usually frees space soon. A stall for a full disk lasts at most
- * half the request timeout, so that a client still receives a rejection before its request times
- * out.
+ * too far behind.
+ *
+ * A full disk also stalls writes if clients have been overwriting or deleting data, because
+ * compaction is then likely to free space soon. After half the request timeout, the stall ends and
+ * writes are rejected. Clients thus get an error instead of a timeout.
  */
 #include "common/config/memory_budget.h"
 #include "common/log.h"
@@ -52,8 +53,9 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Tells the apid workers to reject new leases while the leases use up their share of the memory.
- * The limit is local to this node, so it must never affect how an entry is applied.
+ * Tells the apid workers to reject new leases while the number of leases is at the limit set by the
+ * memory budget. The limit is enforced in apid because it can differ between nodes, and all nodes
+ * must apply a log entry in the same way.
  */
 static void update_lease_rejects(struct store_node *node)
 {
@@ -81,8 +83,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if a full disk should stall writes rather than reject them. The decision is made
- * even while the disk has space, because the disk could fill up before the next call.
+ * Returns true if a full disk should stall writes rather than reject them. While the disk still has
+ * space, the result says what to do if it fills up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

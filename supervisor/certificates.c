@@ -1,8 +1,9 @@
 /*
- * Changed files are detected by polling with stat(). Unlike inotify, polling also works on network
- * file systems, and when Kubernetes replaces a symbolic link somewhere in the path. Files are
- * loaded only after they have stayed the same for a whole interval, so that a partly written file,
- * or a new certificate without its new key, is normally not read at all.
+ * Interval at which the TLS files are checked for changes with stat(). Unlike inotify, polling
+ * works on network file systems, and when Kubernetes replaces a symbolic link in the path.
+ *
+ * Changed files are loaded only after they have stayed the same for a whole interval. This normally
+ * avoids loading a partly written file, or a new certificate without its new key.
  */
 #include "supervisor/certificates.h"
 
@@ -20,8 +21,9 @@
 #define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
 
 /*
- * An expiry warning is logged during the last fifth of the validity period, but at most 30 days
- * ahead. Tools that renew certificates typically do so when a third of the period is left.
+ * Expiry warnings start when a fifth of a certificate's validity period is left, but no earlier
+ * than 30 days before it expires. Renewal tools typically act when a third is left, so a warning
+ * means that renewal is overdue.
  */
 #define WARN_SHARE       5
 #define WARN_AHEAD_MAX_S (INT64_C(30) * 24 * 3600)
@@ -91,7 +93,10 @@ static void reject_expired(const struct certificates *certificates, struct certi
     }
 }
 
-/* Puts usable files into service. Otherwise leaves an error in *load and schedules a retry. */
+/*
+ * If the loaded TLS files are usable, puts them into service. Otherwise leaves an error in *load
+ * and schedules a retry.
+ */
 static void finish_load(struct certificates *certificates, struct certificates_load *load,
                         uint64_t fingerprint)
 {
@@ -137,7 +142,10 @@ static void run_poll(uv_work_t *work)
     poll->has_loaded = poll->may_load && poll->fingerprint == previous;
     if (poll->has_loaded) {
         load_files(&poll->settings, &poll->load);
-        /* Free OpenSSL's thread-local state, because the pool's thread never exits. */
+        /*
+         * Free OpenSSL's thread-local state now. OpenSSL would free it at thread exit, but pool
+         * threads never exit.
+         */
         OPENSSL_thread_stop();
     }
 }
@@ -147,13 +155,16 @@ static void on_poll_done(uv_work_t *work, int status)
     struct certificates *certificates = MS_CONTAINER_OF(work, struct certificates, poll.work);
     struct certificates_poll *poll = &certificates->poll;
 
-    (void)status; /* The work is never canceled. */
+    (void)status; /* `status` is unused, because this libuv work request is never canceled. */
     certificates->is_polling = false;
     if (!poll->has_loaded) {
         return;
     }
     if (poll->generation != certificates->generation) {
-        /* A configuration reload has read the files more recently. */
+        /*
+         * Discard this check's result, because a configuration reload has loaded the files since
+         * the check started.
+         */
         ms_file_close(poll->load.rc == MS_OK ? poll->load.bundle_fd : -1);
         return;
     }
@@ -224,7 +235,10 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
         return MS_OK;
     }
     certificates->generation++;
-    /* Take the fingerprint first, so that a change during the load causes another load. */
+    /*
+     * Take the fingerprint before loading the files. If they change during the load, the next check
+     * then sees a different fingerprint and loads them again.
+     */
     fingerprint = ms_tls_files_fingerprint(&certificates->settings);
     load_files(&certificates->settings, &load);
     finish_load(certificates, &load, fingerprint);

@@ -33,27 +33,32 @@ struct certificates_poll {
     struct ms_tls_settings settings;
     uint64_t generation;  /* Value of certificates.generation when the check started. */
     uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */
-    bool may_load;        /* The check loads the files unless their fingerprint changes again. */
-    bool has_loaded;      /* The check has set `load`. */
+    /*
+     * True if this check should load the files, provided that they are unchanged since the previous
+     * check.
+     */
+    bool may_load;
+    bool has_loaded; /* True if this check tried to load the files. The result is in `load`. */
     struct certificates_load load;
 };
 
 /* The TLS files of one kind of connection. */
 struct certificates {
     enum ms_role role; /* The workers of this role receive the bundle. */
-    /* For each file, the gauge that reports its expiry time. The key has none. */
+    /* For each TLS file except the private key, the gauge that reports its expiry time. */
     const enum ms_metric *expiry_metrics;
     struct worker_table *workers;
     struct ms_metrics *metrics;
 
     struct ms_tls_settings settings;
     uint64_t generation; /* Counts the calls of certificates_configure(). */
-    int bundle_fd;       /* The bundle in service, or -1 if TLS is disabled. */
+    /* Descriptor of the TLS files in use (see common/tls/bundle.h), or -1 if TLS is disabled. */
+    int bundle_fd;
     struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
     struct ms_instant warn_at[MS_TLS_FILE_COUNT]; /* Earliest time of the next expiry warning. */
 
     uint64_t tried_fingerprint; /* Fingerprint of the files at the last attempt to load them. */
-    struct ms_instant retry_at; /* Time at which to repeat a failed attempt, or 0. */
+    struct ms_instant retry_at; /* Time at which to retry a failed load of the TLS files, or 0. */
     uv_timer_t timer;
     bool is_polling;
     struct certificates_poll poll;

@@ -1,9 +1,9 @@
 /*
  * Receives and handles the messages that workers send on their control sockets.
  *
- * The supervisor does not trust workers. It kills and restarts a worker that sends a message that
- * is invalid for the worker's role or state. It does the same if a worker blames another worker
- * with which it shares no IPC link.
+ * The supervisor does not trust workers. It kills and restarts a worker whose message is invalid
+ * for the worker's role or state. A report about another worker is also invalid if the two
+ * workers share no IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -255,9 +255,9 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * Keep reading after a connection reset. The kernel resets the connection if a worker
-             * dies with unread messages. The reset is reported only once, and the worker's final
-             * messages can still be read afterward.
+             * Keep reading after a connection reset, because the worker's final messages are still
+             * readable. The kernel reports a reset, only once, if the worker died before reading
+             * all messages sent to it.
              */
             reset_seen = true;
             continue;

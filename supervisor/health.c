@@ -15,9 +15,8 @@ static bool is_pinged(const struct worker *worker)
 
 /*
  * Kills a starting or stopping worker that has been suspended, for example by SIGSTOP, for longer
- * than the liveness deadline. The process state is read from /proc. Nothing else would detect the
- * suspension soon, because such workers are not pinged and have long deadlines for loading or
- * flushing data.
+ * than the liveness deadline. Starting and stopping workers are not pinged and have long deadlines,
+ * so no other check would notice soon. The process state is read from /proc.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {
@@ -57,10 +56,12 @@ static void check_start(struct supervisor *s, struct worker *worker)
 }
 
 /*
- * Extends the ping deadline while storaged is busy on a CPU. A single command, such as a delete of
- * millions of keys, can take a long time. Restarting storaged would not help, because the new
- * process would have to apply the same command. RocksDB can make such a command wait for a flush or
- * compaction, so these jobs count as well.
+ * Extends the ping deadline while storaged is busy rather than hung. A single command, such as a
+ * delete of millions of keys, can take a long time. A restart would not help, because the new
+ * process would have to apply the same command.
+ *
+ * storaged counts as busy if its main thread is runnable. It also counts as busy during a RocksDB
+ * flush or compaction, because the command may be waiting for that job.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {

@@ -1,10 +1,11 @@
 /*
  * Reserves a TCP port on 127.0.0.1 for a test until the test's process exits.
  *
- * An ephemeral port would not be safe. Whenever the node is not bound to that port, the kernel
- * could give the port to another test or an outgoing connection. Ports are therefore chosen below
- * the ephemeral range. A test reserves a port by binding an abstract Unix socket name, which the
- * kernel releases when the process exits.
+ * Ports are chosen below the ephemeral range. The kernel could give an ephemeral port to another
+ * socket whenever the test's node is not bound to it.
+ *
+ * To keep other tests from choosing the same port, a test binds an abstract Unix socket name for
+ * that port. The kernel releases the name when the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H

@@ -22,9 +22,9 @@ static bool is_listed(const char *list, const char *origin, size_t origin_bytes)
 }
 
 /*
- * Returns true for a same-origin request, such as one from the web console. Normally the Origin
- * header then names the request's host. Because a proxy can rewrite the host, this function also
- * accepts "Sec-Fetch-Site: same-origin", which only the browser itself can set.
+ * Returns true for a same-origin request, such as one from the web console. Such a request normally
+ * has the same host in its Origin and Host headers. A proxy can rewrite Host, so "Sec-Fetch-Site:
+ * same-origin" also counts as proof. A web page cannot forge that header.
  */
 static bool is_same_origin(struct http_exchange *exchange, struct request_text origin)
 {
@@ -41,7 +41,8 @@ static bool is_same_origin(struct http_exchange *exchange, struct request_text o
 
 /*
  * Returns true if a page of another origin loads the URL as a script, an image or a style sheet.
- * Such a request has no Origin header, but could reveal the value of a key (W3C Fetch Metadata).
+ * Such a request could reveal a key's value to that page. The request has no Origin header, so it
+ * is recognized by its Sec-Fetch-* headers (W3C Fetch Metadata).
  */
 static bool is_embedded_by_other_site(struct http_exchange *exchange)
 {
@@ -52,8 +53,9 @@ static bool is_embedded_by_other_site(struct http_exchange *exchange)
 }
 
 /*
- * Returns true if the request's Origin is not allowed. Browsers send some writes without a
- * preflight request, so omitting the CORS headers is not enough: the request must be rejected.
+ * Returns true if the request's Origin is not allowed. Such a request must be rejected. Omitting
+ * the CORS headers would only hide the response from the page. A write would still take effect,
+ * because browsers send some writes without a preflight request.
  */
 static bool is_disallowed(struct http_exchange *exchange)
 {
@@ -72,8 +74,10 @@ static bool is_disallowed(struct http_exchange *exchange)
 
 /*
  * Returns true if the request could be a DNS rebinding attack (see common/config/allowed_hosts.h).
- * With TLS, the browser detects such an attack, because the certificate does not match. gRPC calls
- * are exempt, because browsers cannot make them and etcd's clients send arbitrary authorities.
+ *
+ * TLS requests are not checked: in an attack, the browser would reject the server's certificate.
+ * gRPC calls are not checked either. Browsers cannot make them, and etcd's clients put arbitrary
+ * names in :authority.
  */
 static bool is_misdirected(const struct http_exchange *exchange, const struct request_input *input)
 {

@@ -57,9 +57,9 @@ void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_g
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
 /*
- * Returns true if more_bytes of streaming output can be queued. Streams can queue data only until
- * unsent responses reach half of the memory limit for responses. The other half is reserved for
- * ordinary responses, which cannot be postponed.
+ * Returns true if more_bytes of streaming output can be queued. Streams may fill only half of the
+ * memory limit for unsent responses. The other half is reserved for ordinary responses, because
+ * streaming output can be postponed and ordinary responses cannot.
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
@@ -98,9 +98,9 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Admission thresholds for long-lived calls, in eighths of a connection's limits on streams and
- * memory. A new call is admitted only while usage is below its threshold. The capacity above the
- * threshold is reserved for more urgent calls.
+ * Thresholds for admitting long-lived calls. Each value is a fraction, in eighths, of a
+ * connection's limits on streams and memory. A call is admitted only while usage is below the
+ * threshold for its kind. The rest of the capacity stays free for more urgent calls.
  */
 enum http_stream_share {
     HTTP_SHARE_WAITING = 6, /* Watches, locks and other calls that wait for events. */
@@ -121,16 +121,16 @@ bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_shar
 bool http_is_proxied(struct http_exchange *exchange);
 
 /*
- * Tells the HTTP layer how many request bytes the caller still holds in its own buffers, after
- * consuming them in on_body. These bytes count toward the limit on request bodies. The stream's
- * HTTP/2 flow control window is not replenished until the count returns to 0.
+ * Reports how many request bytes the caller has consumed in on_body but still keeps in its own
+ * buffers. These bytes count toward the memory limit for request bodies. Until the caller reports
+ * 0, the stream's HTTP/2 flow control window is not replenished.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 
 /*
- * Starts checking for a client disconnect on HTTP/1.1. Without this check, a disconnect triggers
- * on_gone only after the first response chunk has been sent. Use this function for a streaming call
- * that may wait a long time before sending anything.
+ * Makes the server detect a client disconnect on HTTP/1.1 even before the first response chunk is
+ * sent. By default, on_gone is called only after that chunk. Use this function for a streaming call
+ * that might wait a long time before sending anything.
  */
 void http_detect_disconnect(struct http_exchange *exchange);
 

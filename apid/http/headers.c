@@ -132,7 +132,7 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers, const struct
         h2o_add_header_by_str(pool, headers, H2O_STRLIT("content-security-policy"), 0, NULL,
                               response->security_policy, strlen(response->security_policy));
     }
-    /* Without this header, a page of another origin could load a value as a script. */
+    /* Without "nosniff", a page of another origin could load a stored value as a script. */
     if (response->security_policy != NULL || response->type == RESPONSE_OCTETS) {
         h2o_add_header_by_str(pool, headers, H2O_STRLIT("x-content-type-options"), 0, NULL,
                               H2O_STRLIT("nosniff"));

@@ -22,7 +22,8 @@
 
 /*
  * Limit on the bytes of a streaming response that may wait unsent in the kernel
- * (TCP_NOTSENT_LOWAT). With a higher limit, a slow client would appear stalled.
+ * (TCP_NOTSENT_LOWAT). apid sees a client's progress only when the kernel accepts more data. With a
+ * large kernel backlog, that happens so rarely that a slow client would appear stalled.
  */
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
@@ -33,9 +34,9 @@
 #define READ_AHEAD_BYTES_MAX 65536
 
 /*
- * Margin above the body size limit. If a body exceeds the limit by no more than this margin, libh2o
- * reads the whole body and the API front end rejects the request. For a larger body, libh2o
- * responds with 413 and closes the connection.
+ * libh2o's body size limit exceeds apid's limit by this margin. A body that is only slightly too
+ * large is therefore read completely, and the API front end rejects it. For a body beyond the
+ * margin, libh2o responds with 413 and closes the connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
@@ -226,8 +227,8 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
     if (request->res.status == 0 && exchange->request_buffer == NULL &&
         !connection->has_tls_alert) {
         /*
-         * Keep the socket registered with epoll. Removing and re-adding the socket would raise the
-         * cost of a PUT from two system calls to four.
+         * Keep reading, so that the socket stays registered with epoll. Removing and re-adding the
+         * socket would raise the cost of a PUT from two system calls to four.
          */
         start_read_ahead(exchange, on_read_ahead);
     }
@@ -517,8 +518,9 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * Check for a request in progress first. apid sometimes reads ahead during a request, so an
-     * active socket read does not prove that a new request is arriving.
+     * Check for a request in progress before looking at the socket. A socket that is being read
+     * usually means that a new request is arriving, but apid also reads ahead while it handles a
+     * request.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }

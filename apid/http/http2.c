@@ -139,8 +139,8 @@ static void on_flush(h2o_timeout_entry_t *entry)
 /* ---- receiving ------------------------------------------------------------------------------- */
 
 /*
- * Returns true if a write is in progress and the next output buffer is already full, which means
- * that the client is not reading.
+ * Returns true if the client appears not to be reading: one socket write is still in progress, and
+ * the buffer for the next write is already full.
  */
 static bool is_stalled(const struct http2_connection *connection)
 {
@@ -165,8 +165,8 @@ static bool receive(struct http2_connection *connection)
         done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             /*
-             * Start the write now. is_stalled() requires a write in progress, and would otherwise
-             * never detect a client that sends but does not read.
+             * Start the write now, so that is_stalled() can detect a client that sends but does not
+             * read. That check works only while a write is in progress.
              */
             start_writing(connection);
         }
@@ -408,8 +408,9 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
     /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
-     * Raise libnghttp2's limit on queued acknowledgments, because reaching that limit closes the
-     * connection without a GOAWAY. http2_charge() handles acknowledgment floods instead.
+     * Raise libnghttp2's limit on queued acknowledgments, because libnghttp2 enforces it by closing
+     * the connection without a GOAWAY. http2_charge() still protects against a client that provokes
+     * a flood of acknowledgments.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
     /*

@@ -11,9 +11,9 @@
 #define CONNECTION_BYTES_MIN   ((size_t)8 << 20)
 
 /*
- * Amount that each open stream adds to the maximum of a connection's abuse budget, which limits
- * wasteful frames. The extra budget lets a client update the windows of all its streams, or cancel
- * them all, at once.
+ * A connection's abuse budget limits wasteful frames (see http2_charge()). Each open stream raises
+ * the budget's maximum by this amount. A client can therefore update the windows of all its
+ * streams, or cancel them all, at once.
  */
 #define CREDIT_PER_STREAM 20
 
@@ -43,9 +43,10 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
 }
 
 /*
- * Returns true if the connection's streams use less than `eighths`/8 of their memory limit. The
- * same fraction applies to the server-wide limit. Above that fraction of the server-wide limit,
- * only a connection that uses very little memory passes this check.
+ * Returns true if the connection has memory for another stream. Two limits are checked, each scaled
+ * by `eighths`/8. The connection's streams must be below the per-connection limit. The streams of
+ * all connections must be below the server-wide limit. A connection that uses very little memory is
+ * exempt from the second check.
  */
 static bool has_memory(const struct http2_connection *connection, unsigned eighths)
 {

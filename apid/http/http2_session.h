@@ -111,9 +111,9 @@ void http2_schedule_flush(struct http2_connection *connection);
 
 /*
  * Subtracts `cost` from the connection's abuse budget, which limits how much useless work a client
- * can cause. Frames that cause work without advancing a request have a positive cost, and useful
- * frames have a negative cost. When the budget is exhausted, the connection is closed with the
- * HTTP/2 error ENHANCE_YOUR_CALM.
+ * can cause. A frame that does not advance any request has a positive cost. A useful frame has a
+ * negative cost, so it refills the budget. When the budget is exhausted, the connection is closed
+ * with the HTTP/2 error ENHANCE_YOUR_CALM.
  */
 void http2_charge(struct http2_connection *connection, int32_t cost);
 

@@ -6,8 +6,8 @@
  * so a periodic check adds up the sizes of all requests. The check runs shortly after any activity.
  *
  * Above the memory limit, incomplete requests are rejected, oldest connection first, until the
- * remaining requests fit. Requests that arrive slowly are rejected as soon as usage exceeds half of
- * the limit. A connection that uses less than an equal share of the limit is never affected.
+ * remaining requests fit. For requests that arrive slowly, rejection starts at half of the limit.
+ * In both cases, a connection keeps its requests if it uses less than an equal share of the limit.
  *
  * During the same check, each protocol rejects requests that take too long to arrive, and closes
  * connections that are idle for too long.

@@ -96,8 +96,8 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     };
     if (is_list) {
         /*
-         * Read at most LIST_BYTES_MAX from the store. That is enough to fill the listing, because
-         * JSON is larger than the raw keys and values.
+         * Read at most LIST_BYTES_MAX of keys and values from the store. They only grow when
+         * encoded as JSON, so this amount is enough to fill the listing.
          */
         read->op.get.page_bytes = LIST_BYTES_MAX;
         read->op.get.limit = request->limit;

@@ -24,7 +24,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .outage = store_outage(rest->store),
         .memory_full = store.is_full && in_memory,
         /*
-         * With RocksDB, a full store means that the disk is full, so report the Raft log as full.
+         * With RocksDB, a full store means a full disk. The log_full field reports that condition,
+         * as it does for a full Raft log.
          */
         .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,
@@ -38,8 +39,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * If raftd is down, the shared status page still names the last known leader. For one
-         * election timeout, assume that this leader is unchanged.
+         * The shared status page keeps naming the last known leader while raftd is down. Trust that
+         * information only until raftd has been down for one election timeout.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;

@@ -37,9 +37,9 @@ static bool has_applied(const struct barrier *barrier, raft_index index)
 }
 
 /*
- * Returns true once the store's applied index has reached the read floor, which is the lowest index
- * at which reads are allowed. A store that is being rebuilt and is still below the floor could
- * return older data than clients have already seen.
+ * Returns true once the store's applied index has reached barrier->floor, the lowest index at which
+ * reads are allowed. A store that is being rebuilt starts below that index. Reading it too early
+ * could return older data than clients have already seen.
  */
 static bool passes_floor(struct barrier *barrier)
 {
@@ -80,8 +80,9 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     }
     if (is_sole_voter(&status) && status.member_count <= 1) {
         /*
-         * This node is the only member and acknowledges writes only after applying them. The read
-         * therefore need not wait for the commit index.
+         * This node is the only member, and it applies each write before acknowledging it. The
+         * store therefore already holds every acknowledged write, and the read need not wait for
+         * the commit index.
          */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -292,8 +293,8 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Reads that were waiting for an index to be applied now wait for the store to reopen. Their
-     * indexes remain valid, but it is simpler to check each read again at that point.
+     * Reads that were waiting for an index to be applied now wait for the store to reopen. They
+     * then get a new index, which is simpler than keeping the old one.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

@@ -108,9 +108,10 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
 
 /*
  * Returns the condition that a new read must wait for. Sets *index if the result is BARRIER_NOW or
- * BARRIER_FOR_APPLIED. After BARRIER_NOW, the caller might still have to postpone the read, because
- * of the limit on bytes read per event loop iteration. In that case, the caller queues the read
- * with BARRIER_FOR_APPLIED.
+ * BARRIER_FOR_APPLIED.
+ *
+ * BARRIER_NOW does not take into account the limit on bytes read per event loop iteration. If that
+ * limit is reached, the caller queues the read with BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 

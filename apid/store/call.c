@@ -98,7 +98,10 @@ void call_fail_all(struct store *store)
 {
     bool has_failed_any;
 
-    /* Failing a call reorders the heap, so a single pass can miss calls. */
+    /*
+     * Failing a call removes it from the deadline heap and reorders the other calls, so a pass over
+     * the heap can skip some. Repeat until a pass fails no call.
+     */
     do {
         has_failed_any = false;
         for (size_t i = 0; i < store->deadlines.count; i++) {

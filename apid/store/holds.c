@@ -27,8 +27,8 @@ static uint64_t second_of(struct ms_instant now)
 static uint64_t oldest_revision(const struct store *store, const struct ms_op *op)
 {
     /*
-     * Start from the current revision in storaged's metrics. If that value is out of date, the only
-     * effect is that history is kept a little longer.
+     * Start from the store's current revision, as published in storaged's metrics. An out-of-date
+     * value is harmless: it is lower, so history is only kept a little longer.
      */
     uint64_t oldest = storaged_metric(store, MS_METRIC_STORE_REVISION);
 

@@ -38,8 +38,9 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for an engine that only storaged can read (RocksDB). The store is always
- * treated as new, because a restarted storaged can have a lower applied index than before.
+ * Handles STORE_OPENED for RocksDB, which only storaged can read. A restarted storaged can have a
+ * lower applied index than before. The read barrier is therefore always told that the store was
+ * replaced, so that reads wait until the store has caught up.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -94,12 +95,12 @@ static void set_halt(struct store *store, enum ms_outage halt)
     store->halt = halt;
     if (!was_corrupt && halt == MS_OUTAGE_CORRUPT) {
         /*
-         * fail all pending store calls, because their results would come from a state that differs
-         * from the rest of the cluster
+         * This member's data has diverged from the rest of the cluster. Fail the pending store
+         * calls, because their results could be wrong.
          */
         call_fail_all(store);
     } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
-        proposals_send_again(store); /* their results were ignored until now */
+        proposals_send_again(store); /* proposal results were ignored while the data was diverged */
     }
 }
 

@@ -25,14 +25,15 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
 
     if (health->raft.member_count <= 1) {
         /*
-         * A sole member never counts as lagging, because no other member can have shown newer data
-         * to a client.
+         * A sole member never counts as lagging. Lag matters only if another member can show newer
+         * data to a client.
          */
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * Clear the lagging state only if the target index was applied in time. A consistently slow
-         * member reaches every target, but always late.
+         * The member has applied the target index. Clear the lagging state only if it did so within
+         * the time limit. Otherwise a consistently slow member would appear to recover each time it
+         * reached a target.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {

@@ -159,8 +159,9 @@ void call_expire_due(struct store *store, struct ms_instant now);
 void call_reject_halted(const struct store_call *call);
 
 /*
- * Fails the pending calls after a halt: reads with STORE_HALTED, others with an unknown outcome.
- * Proposals that have an on_overdue callback stay pending.
+ * Fails the pending calls after storaged has stopped applying entries (a halt). Reads fail with
+ * STORE_HALTED. Other calls fail with a status that means "outcome unknown". Proposals that have an
+ * on_overdue callback stay pending.
  */
 void call_fail_all(struct store *store);
 
@@ -228,8 +229,9 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles a PROPOSE_REJECTED message from raftd. The proposal fails only if the rejection is final
- * and every sent copy of the proposal has been rejected.
+ * Handles a PROPOSE_REJECTED message from raftd. A proposal can be sent several times, and the
+ * message rejects only one copy. The proposal fails only if the rejection is final and all other
+ * copies were rejected too.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 

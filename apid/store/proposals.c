@@ -92,8 +92,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct store_call *call = &proposal->call;
 
     /*
-     * A halted member rejects all proposals, with one exception. A member whose data has diverged
-     * still applies entries, so it accepts alarm commands, which let the operator see the alarm.
+     * A halted member rejects proposals. The exception is an alarm command on a member whose data
+     * has diverged. Such a member still applies entries, and the operator needs the command to see
+     * the alarm.
      */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
@@ -189,8 +190,9 @@ void proposals_send_again(struct store *store)
 
 /*
  * Returns true if this node is a follower with a known leader, and therefore forwards its
- * proposals. Only a forwarded proposal can be lost unnoticed. A leader detects its own lost
- * proposals, and a node without a leader delays or rejects proposals.
+ * proposals. This is the only state in which a proposal can be lost unnoticed. A leader detects the
+ * loss of its own proposals. A node without a leader delays or rejects proposals instead of
+ * forwarding them.
  */
 static bool is_forwarding(const struct store *store)
 {
@@ -253,7 +255,10 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
     if (proposal == NULL) {
         return true;
     }
-    /* A diverged state may give a wrong result. The proposal is resent after the repair. */
+    /*
+     * Ignore the result, which could be wrong because this member's data has diverged. The proposal
+     * is resent after the data has been repaired.
+     */
     if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
         return true;
     }

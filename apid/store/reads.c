@@ -352,8 +352,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * Queued reads count for at most half of the per-iteration limit on bytes read. The other
-         * half is reserved for new reads.
+         * Charge the queued reads for at most half of the limit on bytes read per iteration, even
+         * if they read more. This leaves the other half for new reads.
          */
         store->iteration_bytes = half;
     }

@@ -129,10 +129,13 @@ struct store_proposal {
     /* additional memory that the caller has allocated for `op`; counts toward calls_bytes_max */
     size_t held_bytes;
     /*
-     * Optional, for a caller that must learn the outcome. At the deadline, the store calls this
-     * function with call.ctx instead of failing the call. It resends the command with the same id
-     * and a new deadline. The function must not cancel the call. Such a proposal also stays pending
-     * while this member is in quarantine, and gets its result from the repaired state.
+     * Optional callback for a caller that must learn the proposal's outcome. If it is set, the
+     * proposal does not fail at its deadline. Instead, the store calls this function with call.ctx,
+     * and resends the command with the same id and a new deadline. The function must not cancel the
+     * call.
+     *
+     * The proposal also stays pending while this member's data has diverged from the cluster. Its
+     * result arrives after the data has been repaired.
      */
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
@@ -171,9 +174,9 @@ struct store_read_request {
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
     /*
-     * Extended deadline for an operation that might scan a range. It is ignored unless it is later
-     * than call.deadline. It takes effect once the read has passed the read barrier, so it does not
-     * extend the wait for a leader.
+     * Extended deadline for an operation that might scan a range. While the read waits at the read
+     * barrier, for example for a leader, call.deadline applies. After that, the later of the two
+     * deadlines applies.
      */
     struct ms_instant scan_deadline;
     /* if true, read the local state, which can be stale; if false, the read is linearizable */
@@ -231,8 +234,8 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 
 /*
  * A membership change. The request is never resent, even if raftd dies, because raftd might already
- * have forwarded it to the leader. If the request were applied twice, it could undo a change that
- * was made in between.
+ * have forwarded it to the leader. Applying it twice is unsafe: the second copy could undo another
+ * change that was made after the first copy.
  */
 struct store_member_change {
     struct store_call call;

@@ -25,8 +25,9 @@ void v3_init(struct v3 *v3);
 void v3_fini(struct v3 *v3);
 
 /*
- * Returns true while keys that ended Lock and Campaign calls left behind still have to be deleted.
- * A graceful shutdown waits for these deletions. Returns false if an outage prevents them.
+ * Returns true if keys of finished Lock and Campaign calls still have to be deleted. A graceful
+ * shutdown waits while the result is true. During an outage that prevents the deletions, the result
+ * is false, so that the shutdown does not wait.
  */
 bool v3_is_withdrawing(const struct v3 *v3);
 

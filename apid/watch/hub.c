@@ -15,9 +15,9 @@
 #define PAGES_PER_ITERATION 4
 
 /*
- * Size of the events after which an event loop iteration stops sending. Each watch gets its own
- * encoded copy of an event, so one large event can cause hundreds of megabytes of work. Doing that
- * work at once could make the supervisor consider apid hung.
+ * Limit on the bytes of events that are sent in one event loop iteration. Each watch gets its own
+ * encoded copy of an event, so one large event can produce hundreds of megabytes of output. Sending
+ * it all in one iteration could make the supervisor consider apid hung.
  */
 #define SEND_BYTES_PER_ITERATION ((size_t)8 << 20)
 
@@ -138,8 +138,9 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
         return;
     }
     /*
-     * Make the watch read from history if the event cannot be queued or lacks a requested previous
-     * value. If that value was compacted, the history read reports the compaction to the watch.
+     * The watch must read this event from history in two cases: the event cannot be queued, or it
+     * lacks the previous value that the watch requested. If that value was compacted, the history
+     * read tells the watch so.
      */
     if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
@@ -195,8 +196,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /* ---- reading new events ---- */
 
 /*
- * Marks all watches as unsynced (lagging), because compaction removed the revision from which new
- * events were being read. Each watch then reads history to find out whether it missed events.
+ * Marks all watches as unsynced (lagging). Called when compaction has removed the revision that was
+ * to be dispatched next. Each watch then reads history to find out whether it missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {

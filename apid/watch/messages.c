@@ -213,7 +213,10 @@ static void send_message(struct watch_hub *hub, const struct message *message)
     }
 }
 
-/* Ends a series of fragments, and puts the messages that waited for it first in line. */
+/*
+ * Called after the last fragment of a revision. Moves the stream's messages that were deferred
+ * during the fragments to the front of the send queue.
+ */
 static void end_fragments(struct watch_stream *stream)
 {
     stream->is_fragmented = false;

@@ -35,9 +35,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * If the message for one revision exceeds this size, the watch becomes unsynced and reads that
- * revision from history. This is also the target size of each fragment when a large message is
- * split.
+ * This size has two uses. If a watch's message for one revision exceeds it, the watch becomes
+ * unsynced and reads that revision from history. When a large message is split, it is the target
+ * size of each fragment.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -61,7 +61,7 @@ enum message_kind {
 
 /* A message queued for a stream. */
 struct message {
-    struct ms_queue_node node;        /* Links it into hub->open, hub->ready or stream->deferred. */
+    struct ms_queue_node node;        /* Node in hub->open, hub->ready or stream->deferred. */
     struct ms_queue_node stream_node; /* Links the message into stream->messages. */
     /*
      * The watch that will receive the message. Valid only while the message is being built (in
@@ -125,9 +125,9 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Node in hub->unsynced while the watch waits for a history reader, or in stream->parked while
-     * it waits for its client to read. The node is in neither queue while history is being read for
-     * the watch.
+     * Queue node of an unsynced watch. It is in hub->unsynced while the watch waits for a history
+     * reader. It is in stream->parked while the watch waits for its client to read earlier output.
+     * It is in no queue while a history reader serves the watch.
      */
     struct ms_queue_node node;
     struct watch *watch;
@@ -177,8 +177,8 @@ struct watch_hub {
      */
     struct ms_instant commit_at;
     /*
-     * The store's applied index when new events were last read. The next read waits for a later
-     * entry to be applied, unless this field is 0.
+     * The store's applied index when new events were last read. The next read waits until a later
+     * entry is applied. If this field is 0, the next read does not wait.
      */
     raft_index applied;
     /* Revision of the messages that are still being built, which are in hub->open. */
@@ -188,7 +188,10 @@ struct watch_hub {
     struct ms_queue ready; /* Messages that are ready to send, in order. */
 
     struct reader readers[READERS];
-    /* The only reader that may add to a message above MESSAGE_BYTES_MAX, or NULL. */
+    /*
+     * The history reader that is building a message larger than MESSAGE_BYTES_MAX, or NULL. Only
+     * one reader at a time is allowed to do so.
+     */
     struct reader *large_reader;
     struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */

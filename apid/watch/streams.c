@@ -119,9 +119,11 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the watch starts in the future, beyond the next revision to be dispatched. Such a
- * watch must not get progress notifications. Its client would resume from the reported revision,
- * which is too early, and could get events that it already received from another member.
+ * Returns true if the watch starts in the future, beyond the next revision to be dispatched.
+ *
+ * Such a watch must not get progress notifications. They would report a revision before the watch's
+ * start, and a reconnecting client resumes from the reported revision. The client could then get
+ * events again that it already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {

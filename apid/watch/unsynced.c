@@ -222,9 +222,10 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history that is not the last page. The events of complete revisions are queued
- * for sending. If the page ends in the middle of a revision, that revision is read again later. If
- * no revision is complete yet, the reader continues with the next page.
+ * Handles a page of history that is not the last page. If the page completes at least one revision,
+ * the events of the complete revisions are queued for sending. An incomplete revision at the end is
+ * then read again later. If the page completes no revision, the reader continues with the next
+ * page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -269,8 +270,9 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * Report a compaction if a requested previous value is missing because of it. Events at the
-     * compact revision are readable, but their previous values are not.
+     * The watch requested previous values, and compaction has removed one of them, so report the
+     * compaction. This can happen although the event itself is readable: compaction keeps the
+     * events at the compact revision, but not their previous values.
      */
     if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
         on_compacted(reader, page->compact_revision + 1);
@@ -297,9 +299,12 @@ static bool is_large(const struct reader *reader)
 }
 
 /*
- * Returns true if a reader that has a watch may read another page. A large message waits for its
- * turn, and for the clients to read earlier output. Messages queued for the reader's own stream are
- * not counted, because they may be waiting for the reader's last fragment.
+ * Returns true if a history reader may read another page for its watch. A reader with a large
+ * message must meet two conditions: no other reader is building a large message, and unsent output
+ * is within its limit.
+ *
+ * Messages queued for the reader's own stream do not count toward that limit. They might be held
+ * back until the reader's last fragment is sent, so waiting for them could deadlock.
  */
 static bool may_continue(const struct reader *reader)
 {

@@ -125,8 +125,8 @@ struct watch_stream {
     /* The stream's messages that are being built or are ready to send. */
     struct ms_queue messages;
     /*
-     * is_fragmented is true between the first and the last fragment that watch fragmented_id
-     * receives of a revision. The messages of other watches wait in `deferred` meanwhile, because
+     * is_fragmented is true while a revision is being sent in fragments to the watch fragmented_id.
+     * Until the last fragment is sent, the messages of other watches wait in `deferred`, because
      * etcd's client discards a message that arrives between fragments.
      */
     bool is_fragmented;
@@ -230,8 +230,8 @@ struct watch_options {
     size_t catch_up_bytes_max;
     /*
      * Returns true if more_bytes of additional output fit within the global limit on unsent data.
-     * Otherwise the affected watches stop receiving new events directly, and later catch up from
-     * history.
+     * If the output does not fit, the watches that would produce it stop receiving new events, and
+     * later catch up from history.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
     void *ctx;

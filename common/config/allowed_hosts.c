@@ -91,8 +91,9 @@ bool ms_allowed_hosts_match(const char *list, const char *authority, size_t auth
     size_t host_bytes = 0;
 
     /*
-     * A browser never looks up a host in DNS if the host is in brackets or consists of digits and
-     * dots (WHATWG URL 3.5, "Host parsing"). Such a host needs no further validation.
+     * Always allow an IP address: a host that is in brackets or consists of digits and dots. A
+     * browser never looks up such a host in DNS (WHATWG URL 3.5, "Host parsing"), so it cannot be
+     * used for DNS rebinding.
      */
     if (authority_bytes > 0 && authority[0] == '[') {
         return true;

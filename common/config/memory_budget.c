@@ -73,8 +73,8 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     }
     if (config->cgroup_limit_bytes != 0) {
         /*
-         * The memory engine's files can use up to twice file_bytes. The second half is reserved for
-         * installing a snapshot, or for old pages that readers still use.
+         * file_bytes is the normal size limit of the memory engine's files. The same amount again
+         * is reserved for installing a snapshot, or for old pages that readers still use.
          */
         const uint64_t file_bytes = all / 3;
 

@@ -3,8 +3,8 @@
  * buffers.
  *
  * Each component gets a fraction of the limit, but never more than it would use on a node without a
- * limit. The fractions are chosen to fit together, because the kernel kills a worker if total usage
- * exceeds the limit.
+ * limit. Together, the fractions stay within the limit, because the kernel kills a worker if total
+ * usage exceeds the limit.
  */
 #ifndef METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H
 #define METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H
@@ -22,8 +22,8 @@ struct ms_memory_budget {
     uint64_t rocks_write_buffer_bytes; /* --rocksdb-write-buffer, or its default. */
     /* Size of each write buffer when the Raft log is stored in RocksDB. */
     uint64_t rocks_log_buffer_bytes;
-    uint64_t rocks_batch_bytes; /* A RocksDB batch that is written in one piece. */
-    uint64_t leases;            /* Number of leases at which new ones are rejected. */
+    uint64_t rocks_batch_bytes; /* Size limit for one RocksDB write batch. */
+    uint64_t leases;            /* Maximum number of leases. */
     /* Limit on the size of the applied Raft entries that raftd caches for followers. */
     uint64_t recent_entries_bytes;
     uint64_t read_result_bytes; /* Limit on the result size of one read. */
@@ -34,7 +34,7 @@ struct ms_memory_budget {
     uint64_t requests_bytes;
     uint64_t responses_bytes; /* Memory limit for unsent responses. */
     uint64_t watches_bytes;   /* Memory limit for all watches. */
-    uint64_t catch_up_bytes;  /* The largest message that is built from history for a watch. */
+    uint64_t catch_up_bytes;  /* Size limit for a watch message that is built from history. */
     uint64_t connections;     /* Maximum number of client connections. */
 };
 

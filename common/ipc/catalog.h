@@ -257,8 +257,8 @@ struct ms_log_durable {
  * LOG_CONF: durably records the membership that results from applying the entry at `index`. The
  * payload is that membership (common/conf_state.h). The message has a sequence number and is
  * acknowledged like LOG_APPEND. raftd waits for the acknowledgment before it sends the entry to the
- * state machine. A state machine that is rebuilt from the log therefore finds every membership that
- * it needs.
+ * state machine. Every applied membership is therefore recorded in the log, where a rebuild of the
+ * state machine can find it.
  *
  * The record is discarded if a later LOG_APPEND overwrites the entry at `index`. Two rules apply:
  *
@@ -296,10 +296,11 @@ enum ms_log_space_level {
 };
 
 /*
- * LOG_SPACE: reports a change in the level of free disk space for the Raft log, or the start or end
- * of a write stall. raftd rejects a proposal with MS_REJECTED_NO_SPACE if the level is too low for
- * that proposal. During a write stall, commands that grow the store wait while storaged reclaims
- * space.
+ * LOG_SPACE: reports a change in the level of free disk space for the Raft log. If the level is too
+ * low for a proposal, raftd rejects that proposal with MS_REJECTED_NO_SPACE.
+ *
+ * The message also reports the start and end of a write stall. During a stall, storaged reclaims
+ * space, and commands that grow the store wait.
  */
 struct ms_log_space {
     uint32_t level; /* enum ms_log_space_level */
@@ -372,8 +373,8 @@ struct ms_log_entries {
  *
  * A run is a sequence of entries with the same term. The first run starts at first_index - 1, the
  * last compacted entry. Each run extends to the start of the next, and the last run extends to
- * last_index. If there are too many runs or the log is corrupt, only the newest runs are returned
- * and first_index is raised to match.
+ * last_index. If there are too many runs or the log is corrupt, the oldest runs are omitted.
+ * first_index is then raised, so that the first returned run still starts at first_index - 1.
  */
 struct ms_log_terms_read {
     uint64_t request;
@@ -408,8 +409,8 @@ struct ms_log_compacted {
  */
 struct ms_internal_proposal {
     /*
-     * 1 if any member can propose the command, even a follower or a member whose state has
-     * diverged; used for state checks
+     * 1 if the receiving member proposes the command even if it is a follower or its state has
+     * diverged; used for the checks that compare the members' states
      */
     uint32_t from_any_member;
     /*
@@ -439,8 +440,8 @@ struct ms_state_status {
 /*
  * SNAP_OPEN: opens the newest snapshot for sending to a follower. Each open snapshot is a session,
  * whose id raftd chooses. Several sessions can be open at once. If no snapshot includes the entry
- * at min_index, storaged first creates a new snapshot. min_index exists because a new member cannot
- * start from a snapshot taken before the member was added.
+ * at min_index, storaged first creates a new snapshot. A new member needs this guarantee, because
+ * it cannot start from a snapshot taken before it was added.
  *
  * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
  * snapshot stays readable until SNAP_CLOSE or until the link closes. While the session is open, the
@@ -679,8 +680,8 @@ struct ms_store_read {
     union {
         struct {
             /*
-             * size limit for one page of a range read; a separate field, because the encoded
-             * operation omits get.page_bytes
+             * size limit for one page of a range read (get.page_bytes), which is not part of the
+             * encoded operation in the payload
              */
             uint64_t page_bytes;
         } op;

@@ -1,9 +1,9 @@
 /*
  * Determines the cluster version (common/version.h) that each command requires.
  *
- * raftd checks every command before proposing it, and the state machine checks every entry before
- * applying it. A member stops at an entry that fails the check. Because both checks use the same
- * function, such an entry never enters the Raft log.
+ * The state machine stops if it has to apply a command that the current cluster version does not
+ * allow. To keep such a command out of the Raft log, raftd runs the same check before it proposes a
+ * command.
  */
 #ifndef METASTORE_COMMON_KV_COMMAND_VERSION_H
 #define METASTORE_COMMON_KV_COMMAND_VERSION_H

@@ -12,8 +12,8 @@
 #include "common/kv/incremental_scan.h"
 
 /*
- * Limit on the bytes of history that are read to bring a cached key count up to date. Each change
- * adds a fixed cost; see MS_KEY_COST_BYTES.
+ * Maximum number of history bytes to read when updating a cached key count. Each change counts as
+ * its size plus a fixed overhead; see MS_KEY_COST_BYTES.
  */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 

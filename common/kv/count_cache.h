@@ -1,13 +1,13 @@
 /*
  * Count cache: remembers how many keys follow each page of a paginated range read.
  *
- * Every response to a range read carries the number of keys in the whole range. Without the cache,
- * the remaining keys would be counted again for each page, at a total cost that is quadratic in the
- * size of the range. With the cache, the keys are counted only for the first page.
+ * Each page of a range read reports the number of keys from the start of that page to the end of
+ * the range. Counting those keys for every page would take quadratic time. With the cache, the keys
+ * are counted only for the first page.
  *
- * An entry states that a range held a certain number of keys at a certain revision. Later writes
- * cannot make that statement false, so entries are never invalidated. A read at a later revision
- * adds the keys that were created since then, and subtracts the keys that were deleted.
+ * An entry records how many keys a range held at one revision. That fact never changes, so entries
+ * are never invalidated. A read at a later revision starts from the cached count, adds the keys
+ * created since then, and subtracts the keys deleted.
  */
 #ifndef METASTORE_COMMON_KV_COUNT_CACHE_H
 #define METASTORE_COMMON_KV_COUNT_CACHE_H

@@ -1,10 +1,10 @@
 /*
  * Incremental scan: splits a large read into steps of bounded cost, all at the same revision.
  *
- * The scan wraps another ms_kv_reader and counts the bytes scanned, whether or not they appear in
- * the result. When the budget of a step is used up, the reader's get() and walk() return MS_EAGAIN.
- * Repeating the same call in the next step resumes where it stopped. No engine resources are held
- * between steps.
+ * The scan wraps another ms_kv_reader. Each step has a budget of bytes, and every byte scanned
+ * counts, even if it is not part of the result. When the budget is used up, get() and walk() return
+ * MS_EAGAIN. The caller repeats the same call in the next step, and the call resumes where it
+ * stopped. No storage engine resources are held between steps.
  */
 #ifndef METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
 #define METASTORE_COMMON_KV_INCREMENTAL_SCAN_H
@@ -38,8 +38,10 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
  * Starts one step of the scan, with a budget of allowed_bytes. Sets *out to the reader to use for
- * that step. That reader holds pointers to `scan` and to the context of `inner`. A history read
- * counts toward the budget but never pauses, so its visitor callback must stop the read in time.
+ * that step. That reader holds pointers to `scan` and to the context of `inner`.
+ *
+ * History reads use up the budget too, but they do not pause when it runs out. Their visitor
+ * callback must limit how much is read.
  *
  * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
  * errors from `inner` are passed on.

@@ -28,9 +28,9 @@ struct ms_kv_reader {
     int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                    void *visit_ctx);
     /*
-     * Adds the cost of work other than reading the store, such as sorting, to the read's total. The
-     * cost is expressed as an equivalent number of bytes read. Returns MS_EAGAIN if the caller must
-     * pause before doing that work. This callback is NULL if the reader never pauses.
+     * Accounts for work other than reading the store, such as sorting. cost_bytes is the number of
+     * bytes that would take as long to read. Returns MS_EAGAIN if the caller must pause before
+     * doing the work. This callback is NULL if the reader never pauses.
      */
     int (*charge)(void *ctx, size_t cost_bytes);
     void *ctx;

@@ -6,9 +6,9 @@
 #include "common/kv/range_private.h"
 
 /*
- * Number of keys at the start of a page for which the count cache is searched. A client starts its
- * next page either after the previous page's last key or at that key. The cached range therefore
- * begins at the first or second key of the new page.
+ * Number of keys at the start of a page that are looked up in the count cache. A cached count
+ * starts at the key that follows the previous page. That key is normally the first key of the new
+ * page. It is the second key if the client starts the new page with the previous page's last key.
  */
 #define CACHED_START_KEYS 2
 
@@ -91,8 +91,8 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
         }
     } else if (query->options.counts == NULL) {
         /*
-         * Count the remaining keys in this scan. A second scan would count toward the state
-         * machine's limit on scans; see MS_RANGE_SORT_BYTES.
+         * Keep scanning to count the remaining keys. Counting them in a second scan could exceed
+         * the state machine's limit on scans per operation; see MS_RANGE_SORT_BYTES.
          */
         return true;
     }

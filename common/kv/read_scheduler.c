@@ -3,17 +3,17 @@
 #define STEP_BYTES ((size_t)512 << 10)
 
 /*
- * Limits on the bytes scanned when a read is first attempted in a single step. The attempt is
- * wasted if the read turns out to need several steps. To waste less work under load, the smaller
- * limit applies while BUSY_QUEUE_LENGTH or more multi-step reads are queued.
+ * Limits on the bytes scanned in the first attempt at a read. If the read exceeds the limit, that
+ * work is wasted, and the read is queued to run in several steps. To waste less under load, the
+ * smaller limit applies while at least BUSY_QUEUE_LENGTH reads are queued.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * Limits the memory of queued reads. Only the oldest read runs once the other reads together use
- * 1/HELD_SHARE of the maximum result size.
+ * Limits the memory that queued reads use. Together, all reads except the oldest are allowed
+ * 1/HELD_SHARE of the maximum result size. When they reach that amount, only the oldest read runs.
  */
 #define HELD_SHARE 4
 

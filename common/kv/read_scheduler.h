@@ -3,9 +3,11 @@
  * other work in between.
  *
  * Each operation is first tried immediately, with a small limit on the bytes scanned. An operation
- * that exceeds the limit is queued as a "long read". The scheduler gives every second step to the
- * oldest long read, so that some reads finish in time under any load. The other steps are assigned
- * round-robin, so that a shorter read does not wait for a longer one to finish.
+ * that exceeds the limit is queued as a "long read".
+ *
+ * Half of the steps go to the oldest long read, so that reads keep finishing even under heavy load.
+ * The other half rotate among all long reads, so that a small read does not have to wait for a huge
+ * one.
  */
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
@@ -50,8 +52,10 @@ struct ms_read_scheduler {
 
 /*
  * Empties `writer` and tries to run `op` in a single step, as ms_op_read() does. Adds the number of
- * bytes scanned to *cost_bytes. If `op` is too large for one step, returns MS_EAGAIN, and the
- * caller should queue the operation. Returns MS_EBUSY instead if the queue is full.
+ * bytes scanned to *cost_bytes.
+ *
+ * Returns MS_EAGAIN if `op` needs several steps, in which case the caller should queue it. Returns
+ * MS_EBUSY if `op` needs several steps but the queue is full.
  */
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,

@@ -1,16 +1,16 @@
 /*
  * The encoding of a state check, in which the members compare a hash of their state at one log
- * index. It is the body of MS_COMMAND_STATE_CHECK, and also the record in which the state machine
- * keeps the latest check (storaged/apply/state_check.h).
+ * index. MS_COMMAND_STATE_CHECK uses this encoding for its body. The state machine also uses it to
+ * store the latest check (storaged/apply/state_check.h).
  *
  *   offset size (little-endian)
  *        0    8  round: the log index of the command that began the check
  *        8    8  1 if the check is disputed, otherwise 0; always 0 in a command
  *       16    .  members, each: 8 id, 8 hash, 4 flags (enum ms_check_flag bits), 4 CPU milliseconds
  *
- * A command with round 0 begins a check among the listed members, and raises the alarm of those
- * that it marks with MS_CHECK_DIVERGED. Any other command reports the hashes of the listed members
- * for that round.
+ * A command with round 0 begins a check among the listed members. It also raises an alarm for each
+ * member that has the MS_CHECK_DIVERGED flag. A command with a nonzero round reports the hashes of
+ * the listed members for that round.
  */
 #ifndef METASTORE_COMMON_KV_STATE_CHECK_H
 #define METASTORE_COMMON_KV_STATE_CHECK_H

@@ -1,9 +1,9 @@
 /*
  * A TLS bundle is an immutable in-memory copy of the TLS settings and of the files that they name.
  *
- * The supervisor reads the files into a bundle and passes its descriptor to the workers, which
- * never open the files. A restarted worker therefore gets a matching certificate and key, even
- * while an operator is replacing the two files.
+ * The supervisor reads the files into a bundle and passes the bundle's descriptor to the workers.
+ * Workers never open the files themselves. Otherwise a worker that restarts while an operator is
+ * replacing the files could read a new certificate with an old key.
  */
 #ifndef METASTORE_COMMON_TLS_BUNDLE_H
 #define METASTORE_COMMON_TLS_BUNDLE_H

@@ -1,9 +1,11 @@
 /*
  * Parses the files in a TLS bundle, and configures an OpenSSL context with them.
  *
- * Revocation lists are trusted because the operator installed them, as in etcd. OpenSSL's own
- * revocation check is not used. It rejects every client as soon as a list is out of date or a CA
- * has no list, and it cannot be applied to a connection that is already established.
+ * As in etcd, a revocation list is trusted without verification, because the operator installed it.
+ *
+ * This file checks for revoked certificates itself, because OpenSSL's check has two drawbacks. It
+ * rejects every client if a list is out of date or a CA has no list. It also cannot recheck an
+ * established connection.
  */
 #include "common/tls/context.h"
 
@@ -236,7 +238,10 @@ static int require_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
                        verify_not_revoked);
-    /* Disable session resumption, because a resumed session has no chain to check again later. */
+    /*
+     * Disable session resumption. ms_tls_recheck_peer() needs the other side's certificate chain,
+     * and a resumed session does not have that chain.
+     */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_num_tickets(context, 0);
@@ -267,9 +272,9 @@ static const SSL_CIPHER *find_suite(const SSL_CTX *context, const char *name, si
 }
 
 /*
- * Restricts the context to the configured cipher suites. Each suite belongs to one TLS version, and
- * a version for which no suite is listed keeps OpenSSL's defaults. The names are checked here,
- * because OpenSSL silently ignores names that it does not know.
+ * Restricts the context to the configured cipher suites. Each suite belongs to one TLS version. If
+ * no suite is configured for a version, that version keeps OpenSSL's defaults. This function
+ * rejects unknown suite names, which OpenSSL would silently ignore.
  */
 static int use_cipher_suites(SSL_CTX *context, const struct ms_tls_settings *settings,
                              struct ms_err *err)

@@ -58,9 +58,9 @@ bool proposals_is_full(const struct proposals *proposals);
 bool proposals_is_empty(const struct proposals *proposals);
 
 /*
- * Copies a command out of shared memory, so that it can be checked safely before proposals_add().
- * Returns the copy, or NULL if memory is exhausted. The copy is valid until this function is called
- * again.
+ * Copies a command out of shared memory, so that its sender cannot change it between validation and
+ * proposals_add(). Returns the copy, or NULL if memory is exhausted. The copy is valid until this
+ * function is called again.
  */
 const uint8_t *proposals_stage(struct proposals *proposals, const uint8_t *command,
                                size_t len_bytes);

@@ -1,10 +1,11 @@
 /*
  * Queue of linearizable reads that are waiting for a read index (Raft thesis 6.4).
  *
- * All waiting reads share one ReadIndex request to the core. Requests are resent when the leader
- * changes, because their responses might have been lost. The result of one request also completes
- * all earlier requests. This is safe, because a later read index is never lower than an earlier
- * one, so it covers every write that the earlier reads must see.
+ * Reads that arrive together share one ReadIndex request to the Raft core. Requests are resent when
+ * the leader changes, because their responses might have been lost.
+ *
+ * The result of a request also completes the reads of all earlier requests. This is safe because
+ * read indexes never decrease: the later index covers every write that the earlier reads must see.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H

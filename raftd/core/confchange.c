@@ -91,8 +91,8 @@ static int make_learner(struct tracker *tracker, node_id id, raft_index last_ind
     }
     drop_from_incoming(tracker, id);
     /*
-     * A member cannot be both a voter and a learner. A voter in the outgoing configuration
-     * therefore becomes a learner only when the joint configuration ends.
+     * A member cannot be both a voter and a learner. If the member still votes in the outgoing half
+     * of a joint configuration, delay making it a learner until the joint configuration ends.
      */
     if (core_ids_contain(&tracker->conf.voters_outgoing, id)) {
         return core_ids_add(&tracker->conf.learners_next, id);
@@ -301,9 +301,9 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 }
 
 /*
- * Enters a joint configuration while restoring a stored configuration. The incoming voter set
- * starts as a copy of the outgoing set, so this function first removes those voters from it. It
- * then adds the stored incoming voters, learners and future learners (learners_next).
+ * Restores the incoming half of a stored joint configuration. Entering a joint configuration copies
+ * the outgoing voters into the incoming set, so this function first removes those copies. It then
+ * adds the stored incoming voters, learners and future learners (learners_next).
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

@@ -142,9 +142,10 @@ static void append_rejected(struct raft *raft, struct progress *progress,
     if (message->log_term > 0) {
         /*
          * The peer's rejection contains a hint: a log index, and the term of the peer's entry at
-         * that index (log_term). None of the peer's earlier entries has a term above log_term, so
-         * the leader's entries with a higher term cannot match. The next probe skips all of those
-         * entries. As a result, at most one probe per term is needed (Raft 5.3).
+         * that index (log_term). Terms never decrease along a log, so the peer has no term above
+         * log_term up to that index. The leader's entries with a higher term therefore cannot
+         * match, and the next probe skips them. As a result, at most one probe per term is needed
+         * (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -251,8 +252,8 @@ static int heartbeat_response(struct raft *raft, struct progress *progress,
     progress->recent_active = true;
     progress->flow_paused = false;
     /*
-     * Send a MsgApp to a peer in the probe state even if the peer is up to date. Only a MsgAppResp
-     * returns the peer to the replicate state.
+     * Send a MsgApp to a peer in the probe state even if the peer is up to date. The peer leaves
+     * the probe state only when it responds to a MsgApp.
      */
     if (progress->match < raftlog_last_index(&raft->log) ||
         progress->state == RAFT_PROGRESS_PROBE) {

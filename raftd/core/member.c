@@ -58,7 +58,9 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
         return;
     }
     if (core_replicate_commit(raft)) {
-        /* The commit index has advanced, because the new configuration has a different quorum. */
+        /*
+         * The new configuration has a different quorum, which allowed more entries to be committed.
+         */
         core_reads_release(raft);
         core_replicate_broadcast(raft);
     } else {

@@ -220,10 +220,12 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * A message array together with its capacity. message_list.items points to the items in this
- * struct. The array can be owned by the message queue, by a struct raft_ready, or by a message's
- * list of responses. A new owner receives only the pointer to the items. The capacity is therefore
- * stored just before the items, where any owner can find it to grow or free the array.
+ * A message array with its capacity stored just before the items. message_list.items points to the
+ * items.
+ *
+ * The array moves between owners: the message queue, a struct raft_ready, and a message's list of
+ * responses. Only the pointer to the items is handed over. From that pointer, any owner can find
+ * the capacity that it needs to grow or free the array.
  */
 struct message_array {
     size_t capacity;

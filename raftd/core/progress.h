@@ -71,10 +71,10 @@ struct progress {
      */
     uint64_t read_acked;
     /*
-     * Session number, which changes when the member is removed and added again. The number lets the
-     * leader ignore responses sent before the removal, because the member might have lost its log
-     * since then. The value is 0 for a member that has been in the configuration since the term
-     * began.
+     * Distinguishes this member from an earlier member with the same id. The session number changes
+     * when a member is removed and added again. The leader ignores responses that carry an old
+     * number, because the member might have lost its log since it sent them. The number is 0 for a
+     * member that has been in the configuration since the term began.
      */
     uint64_t session;
     struct inflights inflights;
@@ -103,8 +103,9 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending `commit` to the member could advance the member's commit index further
- * than the last value sent (sent_commit) did.
+ * Returns true if sending the commit index `commit` could advance the member's commit index. That
+ * requires `commit` to be above the value last sent (sent_commit), and the member to have been sent
+ * entries beyond that value.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

@@ -463,15 +463,16 @@ struct raft_options {
     bool disable_conf_change_validation;
     bool disable_proposal_forwarding;
     /*
-     * If true, a follower is allowed to vote for its current leader even while the leader lease is
-     * valid. A restarted leader can then be reelected immediately. The leader must give up its
-     * leader lease before it campaigns.
+     * If true, a follower is allowed to vote for its current leader at any time, so a restarted
+     * leader can be reelected immediately. Normally a follower ignores all vote requests while the
+     * leader's lease is valid. With this option, a leader must give up its lease before it
+     * campaigns.
      */
     bool leader_may_recampaign;
     /*
-     * Disables this core's additions to the rules of etcd-io/raft. Only for tests that compare the
-     * two implementations message by message. The additions prevent loss of liveness, two leaders
-     * in one term, and lost or missed commits:
+     * Disables the rules that this core has and etcd-io/raft lacks. Only for tests that compare the
+     * two implementations message by message. These extra rules prevent loss of liveness, two
+     * leaders in one term, and lost or missed commits:
      *
      *   - Vote messages carry the sender's commit index.
      *   - A candidate becomes leader only after its own vote is durable.
@@ -530,9 +531,10 @@ int raft_campaign(struct raft *raft);
 /*
  * Allows or forbids campaigning. Campaigning is allowed by default.
  *
- * Forbid campaigning on a new node that reuses the id of a lost member, until the configuration no
- * longer refers to the lost member. The new node replays old configurations from the log. If the
- * lost member was the only voter in such a configuration, the new node could elect itself.
+ * Forbid campaigning on a new node that reuses the id of a lost member. While the new node replays
+ * the log, it applies old configurations in which its id stands for the lost member. If that member
+ * was the only voter, the new node could elect itself. Allow campaigning again once the
+ * configuration no longer refers to the lost member.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -576,12 +578,12 @@ const char *raft_conf_change_reason(const struct raft *raft);
 
 /*
  * Requests a read index (Raft thesis 6.4). A read is linearizable once the state machine has
- * applied that index. A later raft_ready() returns the index as a read state. Returns MS_EDROPPED
- * if no leader is known, or MS_EFULL if RAFT_READS_MAX reads are already waiting for a quorum.
+ * applied that index. A later raft_ready() returns the index as a read state, after a quorum has
+ * confirmed that the leader was still the leader at the time of the request.
  *
- * Requests are lost when the leader changes, so retry when the soft state changes or after a
- * timeout. When a quorum confirms a read, this proves that the leader had not been replaced at the
- * time of the request.
+ * Returns MS_EDROPPED if no leader is known, or MS_EFULL if RAFT_READS_MAX reads are already
+ * waiting for a quorum. Requests are lost when the leader changes, so retry when the soft state
+ * changes or after a timeout.
  */
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 

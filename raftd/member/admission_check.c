@@ -10,10 +10,10 @@
 #include "raftd/member/admission_private.h"
 
 /*
- * Time for which the existing connections of a removed member stay open. All connections are
- * validated again right after a membership change. Without this grace period, the removed member
- * would be disconnected before it receives the log entry that removes it. New connections from a
- * removed member get no grace period.
+ * Grace period for which a removed member's existing connections stay open, so that the member can
+ * still receive the log entry that removes it. Without the grace period, those connections would be
+ * closed right after the membership change. New connections from a removed member get no grace
+ * period.
  */
 #define REMOVAL_GRACE_MS 50u
 
@@ -80,8 +80,9 @@ static enum peers_rejection check_data_id(struct admission *admission,
     if (known != 0 && known != peer_hello->data_id) {
         if (peer_hello->cluster_id != 0 && peer_hello->conf_index > admission->conf_index) {
             /*
-             * The peer has a different data directory but a newer membership. It was removed and
-             * added again by a change that this node has not applied yet.
+             * The peer's data directory differs from the recorded one, but the peer has a newer
+             * membership than this node. The peer must have been removed and added again with a new
+             * directory, by changes that this node has not applied yet.
              */
             return PEERS_ADMITTED;
         }
@@ -118,9 +119,12 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 }
 
 /*
- * Validates a peer that is not in this node's membership. If the peer sends a nonzero cluster id,
- * it was a member at some point, because a node sends that id only after applying its own addition.
- * Whichever side has the newer membership then determines whether the peer is still a member.
+ * Validates a peer that is not in this node's membership.
+ *
+ * A joining node sends cluster id 0 until it has applied the log entry that adds it to the cluster.
+ * A peer with a nonzero cluster id has therefore been a member. If the peer's membership is newer
+ * than this node's, the peer was added recently and is admitted. If it is older, the peer has been
+ * removed.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

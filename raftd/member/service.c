@@ -336,8 +336,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * An entry from a later term has been applied, so the old leader's proposal can no longer
-         * be committed. The request can safely be sent again.
+         * An entry from a later term has been applied, but the requested change has not. The old
+         * leader's proposal would have come before that entry, so it is lost. The request can be
+         * sent again without the risk of running twice.
          */
         request->sent_term = 0;
         request->retry_at = now;
@@ -456,9 +457,9 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * The core can now accept the next membership change. Use it right away to add any missing data
-     * directory ids to the membership. Until a member's id is recorded, nobody can detect that its
-     * data directory was replaced.
+     * After a new term begins or a membership change is applied, the core accepts another change.
+     * Check right away for data directory ids that the membership lacks. Until a member's data
+     * directory id is recorded, nobody can detect that the directory was replaced.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

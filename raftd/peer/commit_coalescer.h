@@ -2,13 +2,13 @@
  * Commit coalescer: briefly delays the leader's commit index updates, which are MsgApps without
  * entries.
  *
- * The leader sends an update to every follower whenever an entry commits. A follower needs the
- * update promptly only if one of its own clients proposed the entry. If new entries are sent during
- * the delay, their MsgApp carries the same commit index. That saves one message, one response and
- * two wakeups per follower.
+ * The leader sends an update to every follower whenever an entry commits. If a MsgApp with new
+ * entries follows during the delay, it carries the commit index, and the update becomes
+ * unnecessary. That saves one message, one response and two wakeups per follower.
  *
- * An update is held until another message is sent to that follower or until delay_ms has passed.
- * Losing an update is harmless, because heartbeats repeat the commit index.
+ * An update is delayed until another message is sent to that follower or until delay_ms has passed.
+ * A follower needs an update promptly only if one of its own clients proposed the entry. Losing an
+ * update is harmless, because heartbeats repeat the commit index.
  *
  * This module reads no clock and performs no I/O. Use it only from the node's thread.
  */
@@ -27,8 +27,8 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Commit index updates to this follower are not delayed until it has been sent a commit index
-     * of at least this value. 0 means that no update is urgent.
+     * While this is nonzero, commit index updates to this follower are sent without delay. Delaying
+     * resumes once the follower has been sent a commit index of at least this value.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */

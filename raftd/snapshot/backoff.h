@@ -1,10 +1,10 @@
 /*
  * Exponential backoff between failed snapshot transfers to a member.
  *
- * The core resends a snapshot as soon as it learns of a failure, so the backoff works by delaying
- * the failure report. The first failure is reported immediately. The delay then doubles with each
- * failure, up to a maximum. The caller supplies the current time and reports the failures to the
- * core.
+ * The Raft core resends a snapshot as soon as it is told that a transfer failed. The only way to
+ * delay the retry is therefore to tell the core later. The first failure is reported immediately.
+ * For later failures, the delay doubles each time, up to a maximum. This module only computes the
+ * delays. The caller supplies the current time and reports the failures to the core.
  */
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
@@ -54,8 +54,8 @@ struct snapshot_backoff_decision {
 
 /*
  * Records a failed transfer and returns how to handle it. start_offset is the file offset at which
- * the transfer started, or 0 if it never started. An offset higher than in the previous attempt
- * shows progress and resets the backoff.
+ * the transfer started, or 0 if it never started. If start_offset is higher than in the previous
+ * attempt, that attempt delivered some data, so the backoff is reset.
  */
 struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff,
                                                          node_id peer, uint64_t start_offset,

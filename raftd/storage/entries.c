@@ -40,8 +40,8 @@ static struct ms_ipc_entry header_of(const struct raft_entry *entry)
 }
 
 /*
- * Sends a single entry, in several parts if needed. An entry can exceed the ring's message size
- * limit if another member accepts larger requests than this node.
+ * Sends a single entry, in several parts if it exceeds the ring's message size limit. Such an entry
+ * can come from another member that accepts larger requests than this node.
  */
 static int send_one(struct ms_link *link, enum ms_ipc_type type, const void *body,
                     const struct raft_entry *entry)

@@ -1,9 +1,9 @@
 /*
  * Run-length encoding of the terms of entries that are no longer in raftd's memory.
  *
- * The core needs the term of any log entry synchronously, whereas the entries themselves can be
- * fetched from storaged later. Terms change only with elections, so it is enough to store the index
- * at which each term starts.
+ * The Raft core can wait for an entry to be fetched from storaged, but it cannot wait for an
+ * entry's term. The terms therefore stay in memory. Terms change only with elections, so it is
+ * enough to store the index at which each term starts.
  *
  * A run is a range of entries with the same term. Invariant: the runs increase in both index and
  * term. The first run starts at the oldest known index. Each run ends just before the next one, and

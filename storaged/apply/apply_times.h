@@ -2,10 +2,13 @@
  * Apply times: records how long ago each log index was applied, in shared memory that survives a
  * restart of storaged.
  *
- * Each lease stores the log index of its last renewal. A storaged that restarts within the same
- * leadership term uses the age of that index to restore the lease's timer. Ages are underestimated
- * by a few percent, so a lease may expire late but never early. Clients cannot renew leases while
- * storaged is down, so an outage adds at most APPLY_TIMES_GAP_MAX_MS to an age.
+ * storaged uses these ages to restore its lease timers after a restart within the same leadership
+ * term. Each lease stores the log index of its last renewal, so the age of that index is the time
+ * since the renewal. Ages are underestimated by a few percent, so a lease can expire late but never
+ * early.
+ *
+ * Clients cannot renew leases while storaged is down. An outage therefore adds at most
+ * APPLY_TIMES_GAP_MAX_MS to an age, however long it lasts.
  */
 #ifndef METASTORE_STORAGED_APPLY_APPLY_TIMES_H
 #define METASTORE_STORAGED_APPLY_APPLY_TIMES_H
@@ -34,8 +37,9 @@ struct apply_times_sample {
 };
 
 /*
- * Initially zeroed. The fields are atomic so that writes to them happen in order. This keeps the
- * data valid even if the writer is killed at any instruction.
+ * Samples of the times at which log indexes were applied. Initially zeroed. The writer can be
+ * killed at any instruction, and the data then stays valid only if the fields were written in
+ * program order. The fields are atomic to guarantee that order.
  */
 struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */

@@ -147,7 +147,10 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
     return rc;
 }
 
-/* Deletes the keys in a range. A valid operation never puts a key in a range that it deletes. */
+/*
+ * Deletes the keys in a range. The operation's own puts need not be considered, because a valid
+ * operation never puts a key in a range that it deletes.
+ */
 static int delete_range(struct execution *execution, const struct apply_effect *effect,
                         size_t earlier_effects)
 {

@@ -189,8 +189,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * Memory for sorting the keys of a lease. One more byte is allowed for each key in the store, so
- * that a large store is scanned only for a lease that is large in proportion.
+ * Base memory limit for sorting the keys of a revoked lease. If the keys do not fit, the store is
+ * scanned for them instead. Such a scan costs more in a larger store, so the limit grows by one
+ * byte for each key in the store.
  */
 #define SORT_BYTES ((size_t)4 << 20)
 
@@ -203,9 +204,10 @@ struct attached {
 };
 
 /*
- * All keys of a lease. The engine lists them in attachment order, but they must be deleted in key
- * order, so they are copied and sorted. If the copy would exceed bytes_max, the keys are only
- * counted. A scan of the store that starts at the lowest key then finds them in key order.
+ * The keys of a lease that is being revoked. They must be deleted in key order, but the engine
+ * lists them in the order in which they were attached. They are normally copied and sorted. If the
+ * copy would exceed bytes_max, only their number and the lowest key are kept. The keys are then
+ * found by scanning the store from that lowest key.
  */
 struct attached_keys {
     struct attached *items;

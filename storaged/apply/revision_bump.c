@@ -5,9 +5,9 @@
 #include "storaged/apply/private.h"
 
 /*
- * 2020-01-01 in Unix milliseconds. The first term after a restore from a backup is derived from the
- * time since this date. Counting from a recent date keeps terms and revisions below 2^53 for a long
- * time.
+ * 2020-01-01 in Unix milliseconds. After a restore from a backup, the first term is the number of
+ * milliseconds since this date, and the first revision is derived from that term. A recent date
+ * keeps both numbers below 2^53 for a long time.
  */
 #define EPOCH_MS UINT64_C(1577836800000)
 
@@ -20,9 +20,9 @@
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
- * One day in milliseconds. The first term after a restore is normally derived from the clock. If
- * the clock shows a time before a previous restore, the first term is instead the backup's term
- * plus this amount.
+ * One day in milliseconds. The first term after a restore is normally the current time. If the
+ * backup's last term is itself a time and the clock is behind it, the first term is instead the
+ * backup's last term plus this amount.
  */
 #define TERM_STEP UINT64_C(86400000)
 
@@ -58,9 +58,9 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
         return next_long_revision(term, revision);
     }
     /*
-     * If the revision derived from the clock is too low, raise the backup's revision by a fixed
-     * amount instead. Add a clock-dependent remainder, so that two restores of the same backup
-     * still get different revisions.
+     * Use the revision derived from the clock if it exceeds the backup's revision. Otherwise add a
+     * fixed amount to the backup's revision, plus an offset that depends on the clock. The offset
+     * gives two restores of the same backup different revisions.
      */
     return next > revision ? next
                            : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;

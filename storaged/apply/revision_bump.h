@@ -14,16 +14,19 @@
  *     that term times REVISION_BUMP_PER_TERM. All lower revisions are compacted, because it is
  *     unknown which of them were used.
  *
- * To reach the first revision of a later restore, a cluster would have to create
- * REVISION_BUMP_PER_TERM revisions in every millisecond of its life.
+ * A later restore thus starts above every revision that an earlier cluster used, unless that
+ * cluster averaged REVISION_BUMP_PER_TERM or more revisions per millisecond.
  *
- * If the backup is ahead of the clock, nothing orders two restores of it. The operator must then
- * name a minimum revision, which the record holds too. It counts as the backup's revision.
+ * The clock cannot be used if the backup's term or revision is already higher than the value
+ * derived from the clock. The operator must then specify a minimum revision. That minimum is stored
+ * in the metadata record, and replaces the backup's revision if it is higher.
  *
- * Lua prints numbers with 14 digits, so revisions should stay below REVISION_BUMP_SHORT_END. They
- * do until 2069. Builds without version negotiation used the larger REVISION_BUMP_LONG_PER_TERM.
- * That factor still applies to the records that those builds wrote, so that their logs replay with
- * the same results. It also applies to a backup whose revision is already that high.
+ * Lua clients print at most 14 digits of a number, so revisions should stay below
+ * REVISION_BUMP_SHORT_END. With REVISION_BUMP_PER_TERM, they do until 2069. The larger factor
+ * REVISION_BUMP_LONG_PER_TERM is used in two cases. The first is a backup whose revision has
+ * already reached REVISION_BUMP_SHORT_END. The second is a restore by a build that predates version
+ * negotiation. Such builds used the larger factor, and their logs must replay with the same
+ * results.
  */
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H
@@ -37,8 +40,8 @@
 
 /*
  * After a restore from a backup, the revision is set to the first term times this factor. That term
- * counts milliseconds, so the factor should exceed a cluster's average number of revisions per
- * millisecond.
+ * is a time in milliseconds. A later restore thus starts above all revisions used so far, provided
+ * that the cluster averaged fewer than this many revisions per millisecond.
  */
 #define REVISION_BUMP_PER_TERM      UINT64_C(64)
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
@@ -47,8 +50,8 @@
 #define REVISION_BUMP_SHORT_END UINT64_C(100000000000000)
 
 /*
- * Amount by which a restore from a backup raises the revision if the clock is wrong. The clock
- * counts as wrong if the revision derived from it does not exceed the backup's revision.
+ * A restore normally derives the new revision from the clock. If the result does not exceed the
+ * backup's revision, the restore raises the backup's revision by this amount instead.
  */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 

@@ -22,12 +22,14 @@ struct session_chunk {
 };
 
 /*
- * One client's session, which stores operation outcomes in groups called chunks. The watermark is
- * the lowest sequence number whose outcome is kept.
+ * One client's session, which stores operation outcomes in numbered groups called chunks. The
+ * watermark is the lowest sequence number whose outcome is kept.
  *
- * Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values,
- * so no two chunks share an array element. The most recently written chunk always exists. It stores
- * the current watermark and last_index, so that both can be restored when the session is loaded.
+ * The chunk numbers in use start at watermark / SESSIONS_CHUNK and span fewer than
+ * SESSIONS_CHUNKS_MAX values. Each chunk therefore has its own array element.
+ *
+ * The watermark and last_index are saved as part of each chunk. The most recently written chunk
+ * always exists, so loading a session can restore both values from that chunk.
  */
 struct session {
     uint64_t client_id;

@@ -2,11 +2,11 @@
  * State check: detects divergence by comparing hashes of the members' states. This file holds the
  * replicated part, which collects the hashes and decides which one is correct.
  *
- * Reports are log entries, so every member reaches the same decision at the same index. A decision
- * is conclusive if a majority of the voters report the same hash, and if that majority does not
- * depend on copies. A copy is a member whose state was recently received as a snapshot. Its hash
- * only repeats that of the sender. The agreeing voters that are not copies must therefore outnumber
- * all voters that do not agree.
+ * Reports are log entries, so every member reaches the same decision at the same index. A member
+ * that recently received its state as a snapshot is called a copy. Its hash only repeats the
+ * sender's hash and is not independent evidence. A decision is therefore conclusive only if two
+ * conditions hold. First, a majority of the voters report the same hash. Second, even without the
+ * copies among them, those voters outnumber the voters that do not agree.
  *
  * Two kinds of CORRUPT alarm follow from the decision:
  *
@@ -66,8 +66,10 @@ bool state_check_has_alarm(const struct state_check *check, node_id id);
 void state_check_disarm(struct state_check *check, node_id id);
 
 /*
- * Returns true if the member has an alarm and is not known to be repaired. A member counts as
- * repaired if it has reported the hash of a copy, and the round has not reached a decision.
+ * Returns true if the member has an alarm and is not known to be repaired. A repair replaces the
+ * member's state with a snapshot from another member, which the member reports with MS_CHECK_COPY.
+ * Such a member counts as repaired until the round reaches a conclusive decision. From then on,
+ * only the alarm matters.
  */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 

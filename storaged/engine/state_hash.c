@@ -1,10 +1,11 @@
 /*
  * The state hash is the sum of one XXH3 value for each item that engine_snapshot_export() delivers.
  *
- * Unreadable versions must not be hashed. Of a key's versions at or below the compact revision,
- * only the newest is readable, and only if it is not a tombstone. The export first lists each key
- * with its revisions, and then lists the changes. The unreadable versions are noted in the first
- * phase, so that their changes can be skipped in the second.
+ * Versions that history compaction has made unreadable are not hashed, because members physically
+ * remove them at different times. A key's versions at or below the compact revision are all
+ * unreadable except the newest. The newest is unreadable too if it is a tombstone. The export first
+ * lists each key with its revisions, and then lists the changes. The unreadable versions are noted
+ * in the first phase, so that their changes can be skipped in the second.
  */
 #include "storaged/engine/state_hash.h"
 

@@ -61,11 +61,13 @@ static int decode_chunk(struct append_staging *staging)
 }
 
 /*
- * If an entry raises the cluster version, records that version in the data directory before the
- * entry is written to the log. This keeps an older build from opening the log. Waiting until the
- * entry is applied would be too late, because later entries can be acknowledged before then. A
- * version that this build does not support is not recorded. storaged stops when it tries to apply
- * such an entry.
+ * If an entry raises the cluster version, records the new version in the data directory, which
+ * keeps older builds from opening the log. This must happen before the entry is written to the log.
+ * By the time the entry is applied, later entries that need the new version can already have been
+ * acknowledged.
+ *
+ * A version that this build does not support is not recorded. storaged stops when it tries to apply
+ * that entry.
  */
 static int require_versions(const struct append_staging *staging, struct ms_err *err)
 {

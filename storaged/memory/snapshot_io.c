@@ -2,9 +2,10 @@
  * Snapshot export and installation for the memory engine.
  *
  * Export reads the metadata records and the configuration in one read transaction. It reads keys
- * and history in a series of short transactions, so that no page stays pinned for long. The result
- * is still consistent: data at or below the snapshot's revision cannot change while physical
- * compaction is paused, and newer revisions are skipped.
+ * and history in a series of short transactions, because a long one would keep LMDB from reusing
+ * pages. The result is still consistent, because the export skips all revisions newer than the
+ * snapshot. Only physical compaction could change the older revisions, and it is paused during the
+ * export.
  *
  * Installation receives all data in sorted order and appends it to an empty engine.
  */

@@ -20,9 +20,9 @@
 #include "common/err.h"
 
 /*
- * A limit on the total size of the files of several memory engines. The limit keeps tmpfs usage
- * within a cgroup's memory limit. Exceeding the cgroup's limit would not cause a write error.
- * Instead, the kernel would kill the process.
+ * A limit on the total size of the files of several memory engines. Files in tmpfs count toward the
+ * cgroup's memory limit, and the kernel kills a process that exceeds that limit. With this quota,
+ * the engine gets an error first.
  */
 struct memory_quota {
     uint64_t max_bytes;

@@ -58,7 +58,11 @@ struct memory_state_dir {
     const char *fallback_reason;
     char checkpoint_path[STATE_DIR_PATH_BYTES];
     char node_dir[STATE_DIR_PATH_BYTES];
-    char fallback_path[STATE_DIR_PATH_BYTES]; /* The state directory in the data directory. */
+    /*
+     * Path of the state directory if it is placed in the node's data directory instead of in shared
+     * memory.
+     */
+    char fallback_path[STATE_DIR_PATH_BYTES];
     /*
      * True if the previous storaged process crashed. The shutdown checkpoint is then not trusted,
      * because its contents may have caused the crash.
@@ -190,8 +194,8 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {
         /*
-         * The crash marker file was missing. That file may have recorded a crash before it was
-         * removed, so a crash cannot be ruled out.
+         * The crash marker file is missing, so it is unknown whether the previous storaged crashed.
+         * Assume that it did.
          */
         *out = "the crash marker file " MARKER_FILE " was removed";
     } else if (marker.st_size > 0) {
@@ -319,7 +323,10 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     return MS_OK;
 }
 
-/* Returns the reason why the state must not be kept in the memory directory, or NULL. */
+/*
+ * Returns the reason why the state must be kept in the data directory instead of in shared memory
+ * (memory_dir). Returns NULL if there is no such reason.
+ */
 static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                                           const struct memory_state_dir_options *options)
 {
@@ -339,8 +346,9 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
 }
 
 /*
- * Decides whether the state stays in the memory directory, which is already open. If so, sets the
- * quota, because the cgroup is charged for tmpfs. Otherwise returns MS_ENOSPC.
+ * Decides whether to keep using the state directory that was just opened in shared memory. If not,
+ * removes that directory and returns MS_ENOSPC. If so, sets a quota on the engine's files, because
+ * files in tmpfs count toward the cgroup's memory limit.
  */
 static int settle_in_memory(struct memory_state_dir *dir,
                             const struct memory_state_dir_options *options,
@@ -354,7 +362,10 @@ static int settle_in_memory(struct memory_state_dir *dir,
         return MS_ENOSPC;
     }
     dir->quota.max_bytes = options->files_bytes_max;
-    /* A node that was killed may have left a state in the data directory. It only wastes space. */
+    /*
+     * A node that was killed might have left a state in the data directory. Remove that state,
+     * because the one in shared memory is used now.
+     */
     if (state_files_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
         (void)state_files_remove(AT_FDCWD, left_fd, dir->fallback_path, NULL);
         (void)close(left_fd);
@@ -408,7 +419,11 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
 
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
-    /* The file never shrinks, so a copy of it could keep a small state out of memory forever. */
+    /*
+     * Skip the checkpoint if the engine's file is on disk and mostly unused. The file never
+     * shrinks, and a checkpoint would preserve its size. Rebuilding the state instead yields a
+     * smaller file, which might fit in shared memory again.
+     */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
     }
@@ -554,7 +569,10 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
         return ms_err_set(err, MS_ENOSPC, 0, "the file in %s cannot grow to %" PRIu64 " bytes",
                           base->directory, wanted);
     }
-    /* The disk must also hold the shutdown checkpoint that carries the state, and the log. */
+    /*
+     * The state moves to the disk by way of a shutdown checkpoint. The disk therefore also needs
+     * space for that checkpoint, and for the Raft log.
+     */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;
     if (statvfs(dir->node_dir, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize < needed) {

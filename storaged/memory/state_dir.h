@@ -55,7 +55,8 @@ struct memory_state_dir_options {
  *
  * Falls back to the data directory if memory_dir has too little space, is not writable, or contains
  * a directory of the same name that belongs to another user. Errors then refer to the fallback
- * location. A restarted storaged stays in the data directory if its predecessor was there.
+ * location. If the previous storaged process kept the state in the data directory, a restarted
+ * storaged does so too.
  *
  * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
  * memory_dir is not a directory.

@@ -130,9 +130,9 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * An empty log entry changed the revision. That happens only at the first entry of a
-         * cluster that was itself restored from a backup. The revisions up to this point keep their
-         * numbers.
+         * Only one kind of empty log entry changes the revision: the first entry of a cluster that
+         * was itself restored from a backup. The export does not shift the revisions up to this
+         * entry.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -2,11 +2,13 @@
  * Applies a backup's log suffix to the state in that backup. The log suffix consists of the log
  * entries after the backup's applied index (see snapshot/log_suffix.h).
  *
- * Transaction conditions in these entries refer to revisions assigned by earlier entries. The
- * entries are therefore applied in a temporary engine, exactly as the old cluster applied them.
- * Some entries may never have been committed, and the old cluster may have assigned their revisions
- * to other values. To avoid such conflicts, replay_export() shifts the suffix's revisions into a
- * range that was never used, and preserves their order (storaged/apply/revision_bump.h).
+ * First, the entries are applied in a temporary engine with the old cluster's revision numbers. The
+ * numbers must match, because a transaction condition can refer to the revision of an earlier
+ * entry.
+ *
+ * Then replay_export() shifts the revisions that these entries created into an unused range,
+ * keeping their order (storaged/apply/revision_bump.h). The shift is needed because some entries
+ * may never have been committed. The old cluster may have used the same revisions for other writes.
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.

@@ -4,7 +4,7 @@
  * The record is a file in the node's directory, because the state itself cannot be trusted. Each
  * step of a repair replaces the file atomically, and can be repeated after a crash:
  *
- *   1. The file is created. The member stops serving, and keeps its state for the operator.
+ *   1. The file is created. The member stops serving, and saves its state for the operator.
  *   2. The file names a snapshot from the leader that is complete, durable and covered by the log.
  *   3. The next storaged discards the state and the older snapshots, and rebuilds the state from
  *      that snapshot and the log.
@@ -13,7 +13,7 @@
  * No step writes to the log, so the member keeps its entries, its term and its vote. The file is:
  *
  *   offset size (little-endian)
- *        0    8  flags: 1 once the diverged state has been kept, 2 if a placeholder is in use
+ *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use
  *        8    8  index of the snapshot to rebuild from, or 0
  *       16    8  term of that snapshot
  *       24    8  XXH3-64 of the preceding bytes
@@ -33,7 +33,8 @@
 struct quarantine {
     bool is_active;
     bool is_state_kept;
-    bool has_placeholder; /* the state is unreadable; see placeholder.h */
+    /* true if an empty state stands in for the unreadable one; see placeholder.h */
+    bool has_placeholder;
     /* log index of the leader's snapshot to rebuild from; 0 if no snapshot has been received */
     raft_index index;
     raft_term term;

@@ -1,11 +1,10 @@
 /*
- * Change map: holds a copy of the newest change of each key. The changes are ordered by the time of
- * their last use.
+ * Change map: holds a copy of the newest change of each key, ordered by last use.
  *
- * The RocksDB engine has two change maps. The first map indexes the current write batch. This index
- * is needed because later changes in a batch depend on earlier changes, which are not visible in
- * RocksDB until the batch is committed. The second map is part of the key cache. An engine commit
- * moves the items from the first map to the second without copying them.
+ * The RocksDB engine has two change maps. The first holds the changes of the current write batch.
+ * RocksDB does not show these changes until the batch is committed, but later changes in the same
+ * batch must see them. The second map belongs to the key cache. An engine commit moves the items
+ * from the first map to the second without copying them.
  */
 #ifndef METASTORE_STORAGED_ROCKS_CHANGE_MAP_H
 #define METASTORE_STORAGED_ROCKS_CHANGE_MAP_H

@@ -4,14 +4,14 @@
  * RocksDB holds a write batch in memory several times over, and one range delete or lease
  * revocation can change millions of keys. Such an engine batch is written in three steps:
  *
- *   1. While the changes are made, each small RocksDB write batch (a "part") is not executed, but
- *      stored as a value in the meta column family. Reads still see the previous commit.
+ *   1. While the changes are made, each small RocksDB write batch (a "part") is not executed yet,
+ * but stored as a value in the meta column family. Reads still see the previous commit.
  *   2. The meta record of the new commit is written with is_publishing set. This write is the
  *      commit point.
  *   3. The parts are executed in order ("published"). One last write removes them and clears
  *      is_publishing.
  *
- * A crash preserves a prefix of these writes, because flushes are atomic. When the engine is
+ * Flushes are atomic, so a crash can lose only the most recent of these writes. When the engine is
  * opened, it publishes all parts again if is_publishing is set, and discards them otherwise.
  * Repeating a part is harmless, because a part only sets and removes rows.
  */
@@ -20,15 +20,19 @@
 #include "common/be.h"
 #include "storaged/rocks/private.h"
 
-/* Parts are small, because a RocksDB iterator or compaction holds one from each file in memory. */
+/*
+ * Size of one part of a large batch. It is small because a RocksDB iterator or compaction can hold
+ * one part per SST file in memory.
+ */
 #define PART_BYTES ((size_t)64 << 10)
 
 #define PREFIX_BYTES (sizeof(ROCKS_LAYOUT_PART_PREFIX) - 1)
 #define NAME_BYTES   (PREFIX_BYTES + sizeof(uint64_t))
 
 /*
- * Estimates of the memory that a batch needs without staging: the number of copies of its keys and
- * values in the write batch, the batch index and the memtables, and the overhead per operation.
+ * Factors for estimating the memory of a batch that is written in one piece. COPIES is how often
+ * its keys and values are held in the write batch, the batch index and the memtables together.
+ * OPERATION_BYTES is the overhead per operation.
  */
 #define COPIES          6
 #define OPERATION_BYTES 200
@@ -36,7 +40,10 @@
 bool rocks_engine_needs_staging(const struct rocks_engine *engine,
                                 const struct engine_batch_size *size)
 {
-    /* An overlay never flushes, so its parts would stay in memory as one more copy. */
+    /*
+     * Never use staging on a read-only disk (in_overlay). Nothing is flushed there, so the stored
+     * parts would stay in memory and only add to its use.
+     */
     return size->touches_keys_once && !engine->in_overlay &&
            COPIES * size->bytes + OPERATION_BYTES * size->operations > engine->batch_bytes_max;
 }
@@ -130,7 +137,10 @@ int rocks_engine_commit_staged(struct rocks_engine *engine, struct ms_err *err)
 {
     int rc = store_part(engine, err);
 
-    /* The changes did not stay in the batch index, so they cannot replace the cached versions. */
+    /*
+     * Clear the key cache, which may now be stale. A normal commit updates the cache from the batch
+     * index, but that index was cleared each time a part was stored.
+     */
     rocks_change_map_clear(&engine->key_cache.map);
     if (rc == MS_OK) {
         engine->meta.is_publishing = true;

@@ -77,7 +77,11 @@ struct rocks_layout_meta {
     struct ms_store_meta meta;
     uint64_t compacted_to;
     bool complete;
-    bool is_publishing; /* True if some changes of this commit may still be in stored parts. */
+    /*
+     * True if this engine commit was written in parts, and some parts may not have been executed
+     * yet (see engine_staging.c).
+     */
+    bool is_publishing;
 };
 
 /* An encoded key of the versions column family, with or without the revision suffix. */

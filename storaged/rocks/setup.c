@@ -61,8 +61,9 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
     /*
-     * The log cannot be opened on a read-only disk if it ends with a torn write. Report that case
-     * as MS_EIO, because the torn write can be repaired once the disk is writable again.
+     * On a read-only disk, MS_EUNAVAILABLE means that the log ends with a torn write that cannot be
+     * truncated now. Report MS_EIO instead, because opening can succeed once the disk is writable
+     * again.
      */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }

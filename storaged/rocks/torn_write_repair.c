@@ -158,11 +158,14 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * If another write starts after the invalid record, the file is corrupt rather than torn.
-     * Records in later blocks are easy to find, because each block starts with a record. Within the
-     * current block, try every offset, because the invalid record's length field may be wrong.
-     * Client data that imitates a record could make a torn write look like corruption. It can never
-     * make corruption look like a torn write.
+     * Search for a write that starts after the invalid record. If there is one, the file is corrupt
+     * rather than torn.
+     *
+     * In the current block, try every offset, because the invalid record's length field may be
+     * wrong. Later blocks are easier, because each one starts with a record.
+     *
+     * The search could mistake client data for a record. That errs on the safe side: a torn write
+     * is then reported as corruption, never the reverse.
      */
     if (begins_in_block(&log, torn)) {
         return false;

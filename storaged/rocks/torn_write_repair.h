@@ -1,9 +1,10 @@
 /*
  * Repairs torn writes at the end of RocksDB's write-ahead log and MANIFEST files.
  *
- * A power failure during a write can persist any subset of the write's sectors. RocksDB tolerates a
- * file that ends early. If the last record has a hole, however, RocksDB reports corruption and does
- * not open the database. That last write was never acknowledged, so it is safe to truncate.
+ * After a power failure during a write, any subset of the write's sectors can be on disk. RocksDB
+ * tolerates missing sectors at the end of the file. If sectors are missing in the middle of the
+ * last record, RocksDB reports corruption and does not open the database. That last write was never
+ * acknowledged, so it is safe to truncate.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -20,8 +21,8 @@
  */
 enum rocks_torn_write_rule {
     /*
-     * At most one write was unsynced. If another write starts after an invalid record, the file is
-     * therefore corrupt.
+     * Only the last write can be torn, because each write was synced before the next began. An
+     * invalid record that is followed by another write therefore means corruption.
      */
     ROCKS_TORN_WRITE_SINGLE,
     /*

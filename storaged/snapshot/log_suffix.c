@@ -39,7 +39,10 @@ static uint32_t version_set_by(const struct log_entry *entry)
         command.kind != MS_COMMAND_CLUSTER_VERSION) {
         return 0;
     }
-    /* The header stores the version plus one. */
+    /*
+     * Limit the version to UINT32_MAX - 1, because the snapshot header stores the version plus one
+     * in 32 bits.
+     */
     return (uint32_t)MIN(command.cluster_version, UINT32_MAX - 1);
 }
 

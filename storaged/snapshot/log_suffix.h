@@ -1,10 +1,10 @@
 /*
  * The log suffix of a backup: the log entries after the applied index, stored with the state.
  *
- * A node without a leader cannot learn which of its last entries are committed, so it does not
- * apply those entries. Any of those entries may have been acknowledged to a client. A backup of
- * such a node therefore stores those entries, in log order, as records that precede all other
- * records:
+ * A node without a leader cannot learn whether its last entries are committed, so it leaves them
+ * unapplied. The old leader may nevertheless have committed them and acknowledged them to clients.
+ * A backup of such a node therefore includes these entries. They are stored in log order, before
+ * all other records:
  *
  *   name   0 1 ENGINE_RECORD_LOG_SUFFIX, 1 8 index, big-endian
  *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
@@ -25,20 +25,26 @@
 #include "storaged/log/store.h"
 
 /*
- * Adjusts *info for a node that has not applied any entry yet, so that *info describes the state
- * after the first log entry. That entry is a leader's initial entry and does not change the store.
- * Also raises info->cluster_version to the highest version that an unapplied entry sets, so that an
- * older release rejects the backup. Returns MS_EUNAVAILABLE if nothing has been applied and the log
- * is empty. Errors from the log are passed on.
+ * Prepares the header *info for a backup that includes unapplied log entries.
+ *
+ * If the node has applied nothing, *info is advanced past the first log entry. That entry is a
+ * leader's initial entry and does not change the store.
+ *
+ * If an unapplied entry raises the cluster version, info->cluster_version is raised too, so that an
+ * older release rejects the backup.
+ *
+ * Returns MS_EUNAVAILABLE if nothing has been applied and the log is empty. Errors from the log are
+ * passed on.
  */
 int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info *info,
                              struct ms_err *err);
 
 /*
- * Writes to sink the durable log entries after the applied index in *info, which
- * snapshot_log_suffix_base() has adjusted. May be called from any thread. Returns MS_EAGAIN if a
- * leader overwrote the end of the log during the call, or has raised the cluster version since the
- * adjustment. Errors from the log and the sink are passed on.
+ * Writes the durable log entries after the applied index in *info to sink. Prepare *info with
+ * snapshot_log_suffix_base() first. May be called from any thread.
+ *
+ * Returns MS_EAGAIN if a leader overwrote the end of the log during the call, or raised the cluster
+ * version after *info was prepared. Errors from the log and the sink are passed on.
  */
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               const struct engine_sink *sink, struct ms_err *err);
@@ -56,8 +62,8 @@ static inline bool snapshot_log_suffix_is_record(const uint8_t *name)
 }
 
 /*
- * Returns MS_EVERSION if this build could not apply the log entry in any cluster version that it
- * supports, or MS_ENOMEM.
+ * Checks that this build can apply the log entry. Returns MS_EVERSION if the entry requires a later
+ * cluster version than this build supports. Can also fail with MS_ENOMEM.
  */
 int snapshot_log_suffix_check_entry(const struct log_entry *entry, struct ms_err *err);
 

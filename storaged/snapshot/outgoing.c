@@ -183,8 +183,8 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
         /*
-         * The file cannot be opened. Return true anyway: the caller gets the same error when
-         * opening the file, and reports that error.
+         * The file cannot be opened, so it cannot be verified. Return true so that the caller stops
+         * waiting. The caller then fails to open the file too, and reports the error.
          */
         return true;
     }

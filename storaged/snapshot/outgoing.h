@@ -1,11 +1,12 @@
 /*
  * Serves snapshot files to raftd, which sends them to followers.
  *
- * Each transfer to a follower is a session. A session keeps its snapshot file open, so the data
- * stays readable even if the file is removed. Chunks are read directly into the IPC ring, on the
- * owner thread. The chunks usually come from the page cache, because they were written recently or
- * read ahead. A read that does wait for the disk does not delay Raft commits, because the log has
- * its own thread.
+ * Each transfer to a follower is called a session. A session keeps its snapshot file open, so the
+ * data stays readable even if the file is removed.
+ *
+ * The owner thread reads chunks directly into the IPC ring. These reads rarely wait for the disk,
+ * because the chunks were recently written or read ahead. Even a slow read does not delay Raft
+ * commits, because a different thread writes the Raft log.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
@@ -109,9 +110,10 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
 
 /*
  * Returns the lowest index of any snapshot that is being sent, or 0 if none is being sent. The
- * caller should keep the log entries after that index, because the follower needs them next. A
- * transfer is ignored once those entries exceed the limit set by SNAPSHOT_OUTGOING_LOG_FACTOR. A
- * slow follower therefore cannot block log compaction forever.
+ * caller should keep the log entries after that index, because the follower needs them next.
+ *
+ * So that a slow follower cannot block log compaction forever, its transfer stops counting once
+ * those entries grow too large (see SNAPSHOT_OUTGOING_LOG_FACTOR).
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
                                           struct log_store *store);

@@ -1,10 +1,10 @@
 /*
- * Background verification of a local snapshot that may be corrupt.
+ * Background verification of a local snapshot that a peer has reported as corrupt.
  *
- * A peer that reports a corrupt snapshot may be wrong, because its own memory, disk or software
- * version can cause the failure. This module therefore reads the whole file on a background thread,
- * and the node acts only on the result of that check. One snapshot is verified at a time. Further
- * reports about the snapshot that last passed verification are ignored.
+ * The report alone is not trusted, because the real cause can be the peer's own memory, disk or
+ * software version. This module reads the whole local file on a background thread, and the node
+ * acts only on that result. One snapshot is verified at a time. Further reports about the snapshot
+ * that last passed verification are ignored.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 #define METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
@@ -35,8 +35,9 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
                              int fd);
 
 /*
- * Returns true if this snapshot has passed verification. A true result is returned only once. The
- * file could become corrupt later, so it must be verified again before its next use.
+ * Returns true if this snapshot has passed verification, and then forgets that result. The snapshot
+ * must be verified again before its next use, because the file could become corrupt in the
+ * meantime.
  */
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify,
                                   const struct snapshot_file *file);

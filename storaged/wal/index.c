@@ -225,9 +225,9 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * It is safe that the segment index omits batches whose entries were all overwritten. The batch
-     * that overwrote them comes later and starts at the same or a lower log index, so the minimum
-     * is the same.
+     * `locations` omits batches whose entries were all overwritten. That does not affect the
+     * result, because the overwriting batch comes later and starts at the same or a lower log
+     * index.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

@@ -133,10 +133,11 @@ struct prealloc_task {
 };
 
 /*
- * Checks that enough disk space is free for other files, such as snapshots. If the task needs a new
- * segment, the space for that segment is required in addition. When space is short, deletes the
- * files that were kept for recycling, except for one file if a segment is needed. Returns MS_ENOSPC
- * if free space is still insufficient.
+ * Checks that enough disk space is free for other files, such as snapshots, plus one segment if the
+ * task needs a new one.
+ *
+ * If space is short, deletes the files that were kept for recycling. One file is spared if it can
+ * become the new segment. Returns MS_ENOSPC if space is still short.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)
@@ -156,8 +157,8 @@ static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct p
     }
     if (task->was_low) {
         /*
-         * After a period of low disk space, require one extra segment of free space. Otherwise the
-         * WAL could report low space again immediately.
+         * To leave the low-space state, require one extra segment of free space. This margin keeps
+         * the WAL from returning to that state immediately.
          */
         min_free += prealloc->disk.segment_bytes;
     }

@@ -134,8 +134,9 @@ static int scan_is_torn(struct wal_window *window, const struct wal_header *segm
     rc = wal_window_get(window, offset, WAL_BLOCK_BYTES, &block, err);
     if (rc == MS_OK) {
         /*
-         * A recycled file can contain arbitrary stale data. In such a file, the only sign of a torn
-         * write is a batch header that belongs to this segment.
+         * Decide whether a write was torn here. In a new file, any nonzero byte shows that. A
+         * recycled file contains arbitrary stale data, so only a batch header of this segment
+         * counts. A file that is too short also counts as torn.
          */
         *torn = wal_batch_peek(block, segment, &number, &len_bytes) ||
                 (!segment->recycled && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||

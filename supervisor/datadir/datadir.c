@@ -52,9 +52,8 @@ struct identity {
 };
 
 /*
- * Syncs a directory. If opening the directory fails with EACCES, the sync is skipped. This program
- * cannot have created a directory that it cannot read, and only newly created directories need the
- * sync.
+ * Syncs a directory, unless opening it fails with EACCES. Skipping the sync is safe then: only
+ * directories that this program created need it, and the program can always read those.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {
@@ -443,9 +442,9 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
         goto out;
     }
     /*
-     * Reject a directory that requires a newer release before taking the lock, because taking the
-     * lock writes to the directory. check_identity() reports all other problems with the identity
-     * file once the lock is held.
+     * Check now whether the directory requires a newer release. Such a directory must stay
+     * unmodified, and taking the lock writes to it. check_identity() reports all other problems
+     * with the identity file once the lock is held.
      */
     if (load_identity(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
         rc = MS_EVERSION;

@@ -210,8 +210,8 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
         buffer_add(out, " Rejected (Hint: %" PRIu64 ")", message->reject_hint);
     }
     /*
-     * Do not print the commit index of a vote message. This Raft core sends that field, but
-     * etcd-io/raft does not, so the scripts do not expect it.
+     * Omit the commit index of a vote message. The scripts' expected output comes from
+     * etcd-io/raft, which, unlike this Raft core, does not send that field.
      */
     if (message->commit != 0 && message->commit_term == 0) {
         buffer_add(out, " Commit:%" PRIu64, message->commit);

@@ -192,8 +192,8 @@ static void print_log(void *ctx, enum raft_log_level level, const char *line)
 }
 
 /*
- * Returns a random number below n, using the splitmix64 generator. The expected output of a script
- * must not depend on this number.
+ * Returns a random number below n, using the splitmix64 generator. Test scripts must be written so
+ * that their output is the same for any returned value.
  */
 static uint32_t draw(void *ctx, uint32_t n)
 {

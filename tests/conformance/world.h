@@ -91,9 +91,11 @@ struct buffer *world_indent(struct world *world, struct buffer *inner);
 void world_outdent(struct world *world, struct buffer *outer);
 
 /*
- * Adds a node with the next id. This function sets the node's id, applied index, storage,
- * allocator, random source and logger, and ignores those fields in `options`. The node starts from
- * a snapshot at `index` with configuration `conf`, or starts empty if the index is 0.
+ * Adds a node with the next id. The node starts from a snapshot at `index` with configuration
+ * `conf`, or starts empty if `index` is 0.
+ *
+ * This function overrides these fields of `options`: the id, applied index, storage, allocator,
+ * random source and logger.
  */
 void world_add_node(struct world *world, const struct raft_options *options,
                     const struct raft_conf_state *conf, raft_index index);

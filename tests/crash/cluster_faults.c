@@ -300,7 +300,10 @@ static void black_out(struct faults *faults)
     faults_heal(faults);
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
         if (faults->nodes[i].member) {
-            /* Suspend all nodes with SIGSTOP first, so that they fail almost simultaneously. */
+            /*
+             * Suspend all nodes with SIGSTOP before the power is cut node by node. The nodes then
+             * stop working almost simultaneously.
+             */
             cluster_signal_all(faults->cluster, i, SIGSTOP);
         }
     }

@@ -1,9 +1,9 @@
 /*
  * Random fault injection for the cluster test.
  *
- * Faults occur at random times. A fault that disables a node lasts for a while. A majority of
- * members is always left working, so requests can still succeed. Killing a worker does not disable
- * its node, so workers may be killed in addition to the other faults.
+ * Faults occur at random times. Some faults disable a node for a while. They never disable a
+ * majority of the members, so requests can still succeed. Killing a single worker does not count as
+ * disabling a node, because the supervisor restarts the worker.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H

@@ -67,8 +67,9 @@ static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "api
 #define LIVENESS_DEADLINE_MS "600"
 
 /*
- * Number of responses to wait for before suspending a worker with SIGSTOP. One response would not
- * show that the node is serving, because the first few responses can belong to earlier requests.
+ * Number of responses to wait for before suspending a worker with SIGSTOP. The wait must show that
+ * the node is serving now. One response is not enough, because it could have been sent before the
+ * wait began.
  */
 #define RESPONSES_BEFORE_STOP 8
 
@@ -299,9 +300,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed, which shows that the node has fully started. Until
- * then, suspending storaged would block reads. A new apid needs storaged to locate the data, and a
- * new raftd needs storaged in order to become the leader.
+ * Waits until both writes and reads succeed, which shows that the node has fully started. storaged
+ * must not be suspended before then, because the other workers need it to start: apid to locate the
+ * data, and raftd to become the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -389,9 +390,9 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 /* ---- test driver ---- */
 
 /*
- * Performs one more write and waits for it, which ensures that all earlier writes have been
- * applied. Writes can be pending even though no client is waiting, because proposals left in a dead
- * apid's IPC ring can still be applied.
+ * Performs one more write and waits for its response, which ensures that all earlier writes have
+ * been applied. Stopping the clients does not ensure this, because a killed apid can leave
+ * proposals in its IPC ring that are applied later.
  */
 static void write_barrier(void)
 {
@@ -535,8 +536,8 @@ static bool run(unsigned seconds, uint64_t seed)
     run_killer(VICTIM_COUNT, seconds * 500, &killer_random);
 
     /*
-     * Stop the reader threads. They never block, so they would compete with the restarting worker
-     * for the CPU.
+     * Stop the reader threads. They send requests without pausing, so they would compete with the
+     * restarting worker for the CPU.
      */
     atomic_store(&stop_readers, true);
     for (unsigned i = 0; i < READERS; i++) {

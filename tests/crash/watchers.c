@@ -502,8 +502,8 @@ static const struct watcher_event *first_difference(const struct watcher *watche
 {
     *seen = 0;
     /*
-     * Skip the events from before the start of the reference watcher. Their revisions have been
-     * compacted, so they cannot be compared.
+     * Skip the events that precede the reference watcher's first revision. They were compacted
+     * before the reference watcher could read them, so there is nothing to compare them with.
      */
     while (*seen < watcher->count && watcher->events[*seen].revision < all->from) {
         ++*seen;

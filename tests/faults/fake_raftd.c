@@ -53,8 +53,8 @@ static int settle(struct fake_raftd *raftd, struct ms_err *err)
         rc = store_node_run(raftd->node, ms_clock_now(), err);
     } while (rc == MS_EAGAIN);
     /*
-     * After a disk error, storaged must exit with MS_EXIT_DISK. That exit status makes the next
-     * storaged process keep the memory engine's data but read the Raft log from disk again.
+     * After a disk error, storaged must exit with MS_EXIT_DISK. That exit status tells the next
+     * storaged process to keep the memory engine's data and to reread the Raft log from disk.
      */
     if (rc == MS_EIO && store_node_exit(raftd->node) != MS_EXIT_DISK) {
         rc = ms_err_set(err, MS_EPROTO, 0, "a disk error produced the wrong exit status %d",

@@ -47,8 +47,8 @@ struct op {
     enum op_kind kind;
     bool durable;
     /*
-     * True if the write failed. Reads of the file do not return its data, but parts of the data
-     * might be on disk.
+     * True if the write failed. Reads do not return the data of a failed write, but a simulated
+     * power cut can still leave parts of that data in the file.
      */
     bool failed;
     uint32_t file; /* Index into journal.files. */

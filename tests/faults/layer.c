@@ -297,9 +297,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If a simulated SIGKILL is due, exit before open() creates or truncates the file. The
-             * usual check runs when the operation is recorded, and by then the file would already
-             * have changed.
+             * If a simulated SIGKILL is due, exit now, before open() creates or truncates the file.
+             * Recording the operation also checks for a due SIGKILL, but open() is recorded only
+             * after the file has changed.
              */
             exit_if_kill_due();
         }
@@ -494,8 +494,8 @@ static ssize_t do_write(int fd, const void *data, size_t len_bytes, off_t offset
     }
     if (file != NULL && allowed > 0) {
         /*
-         * Part of a failed write might reach the disk. The journal therefore records the write,
-         * although the real file is not changed.
+         * Record the write even if it fails. A failed write does not change the real file, but a
+         * simulated power cut can leave part of its data on disk.
          */
         op = layer_record(OP_WRITE, data, failed != 0 ? len_bytes : allowed);
         op->file = file->file;
@@ -531,8 +531,9 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
 }
 
 /*
- * Replaces writev(). If the file's operations are being recorded, writes each buffer separately.
- * This is realistic, because a power cut can also split a write.
+ * Replaces writev(). If the file's operations are being recorded, each buffer becomes a separate
+ * write. This adds no unrealistic outcomes, because a power cut can also keep only part of a real
+ * writev().
  */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
 {
@@ -585,9 +586,9 @@ int ftruncate64(int fd, off64_t size_bytes)
 }
 
 /*
- * Allocates only the last byte of the requested range and leaves the rest as a hole. A hole is
- * faster to create and reads the same as allocated blocks. Real allocation is unnecessary, because
- * a full disk is only simulated.
+ * Allocates only the last byte of the requested range and leaves the rest as a hole, which is
+ * faster and reads the same. The test does not need real blocks, because it simulates a full disk
+ * by injecting errors.
  */
 static int reserve(int fd, int mode, off_t offset, off_t len_bytes)
 {
@@ -670,8 +671,9 @@ int fdatasync(int fd)
 }
 
 /*
- * sync_file_range() makes nothing durable. However, if the call waits for writeback, it reports and
- * clears any pending writeback error. A later fsync then does not see that error.
+ * sync_file_range() makes nothing durable, but it can hide an error from a later fsync. If the call
+ * waits for writeback, it reports any pending writeback error, and that error is not reported
+ * again.
  */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
@@ -682,8 +684,8 @@ int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 }
 
 /*
- * Once a file's cached pages are dropped, reads return what is on the disk, without the writes that
- * a failed fsync lost. The simulation rereads the whole file, regardless of len_bytes.
+ * Simulates dropping a file's cached pages. Later reads return what is on disk, which excludes the
+ * writes lost in a failed fsync. This applies to the whole file, regardless of len_bytes.
  */
 int posix_fadvise(int fd, off_t offset, off_t len_bytes, int advice)
 {

@@ -26,9 +26,9 @@
 #define CUTS_PER_POINT 4
 
 /*
- * The workload is resumed after about one in every CUTS_PER_RESUME power cuts. About
- * CUTS_AFTER_RESUME further power cuts are simulated in such a resumed run. About CUTS_AFTER_KILL
- * power cuts are simulated in a run that resumes after a process was killed.
+ * After about one in every CUTS_PER_RESUME power cuts, the workload is resumed from the surviving
+ * files. The resumed run is tested with about CUTS_AFTER_RESUME further power cuts. A run that
+ * resumes after a process kill is tested with about CUTS_AFTER_KILL power cuts.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
@@ -471,9 +471,9 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * Prepares the directories for a run with an injected call failure. The directories are either
- * empty or contain the files of a process that was killed halfway through the workload. The second
- * case makes it possible to inject failures into recovery.
+ * Prepares the directories for a run with an injected call failure. Normally they start empty. To
+ * test failures during recovery, they instead hold the files of a process that was killed halfway
+ * through the workload.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -517,8 +517,8 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
     /*
-     * An exit with MS_EIO does not count as a crash here, because the supervisor still trusts the
-     * state in memory after a disk error.
+     * Do not count an exit with MS_EIO as a crash. This matches the real supervisor, which keeps
+     * the in-memory state after a disk error but not after a crash.
      */
     run->live.crashed = result->status != MS_OK && result->status != MS_EIO;
     *fired = journal->fired > 0;
@@ -557,9 +557,9 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * `total` is the number of calls in a run without faults. Inject the failure into only a
-         * random sample of the first `total` calls. Then try every further call, until a run ends
-         * without reaching the chosen call.
+         * Test only a random sample of the first `total` calls, where `total` is the number of
+         * calls in a run without faults. This run might make more calls than that, and each of
+         * those is tested.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;

@@ -84,7 +84,7 @@ static void campaign(struct sim *sim, struct sim_node *node)
         return;
     }
     REPORT(node->id, "is forced to campaign", "", "");
-    /* The simulation does not depend on this campaign, so ignore errors. */
+    /* This call only injects a fault, so ignore errors. */
     (void)MEMORY_TRY(node, raft_campaign(node->raft));
     node_refresh_status(sim, node);
     node_touch(sim, node);
@@ -153,7 +153,7 @@ void faults_inject(struct sim *sim)
         if (node->raft != NULL) {
             const node_id peer = sim_any_node(sim)->id;
 
-            /* The simulation does not depend on this campaign, so ignore errors. */
+            /* This call only injects a fault, so ignore errors. */
             (void)MEMORY_TRY(node, raft_report_unreachable(node->raft, peer));
             node_refresh_status(sim, node);
             node_touch(sim, node);

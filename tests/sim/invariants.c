@@ -124,7 +124,7 @@ bool check_change_between(const struct sim_node *node, raft_index applied, raft_
 
 /*
  * Checks that a leader proposes a membership change only after applying the previous change.
- * Otherwise the majorities of the old and new configurations might not overlap.
+ * Configurations that are two changes apart can have disjoint majorities.
  */
 static void check_change(const struct sim_node *node, const struct raft_entry *entry)
 {
@@ -219,9 +219,9 @@ static bool majority_voted(struct sim *sim, const struct raft_ids *voters, node_
 }
 
 /*
- * Checks that a new leader has votes from a majority, and that its term is durable. A joint
- * configuration requires a majority of both voter sets. If the term were not durable, the same
- * votes could elect the node again after a crash.
+ * Checks that a new leader has votes from a majority, or from a majority of both voter sets in a
+ * joint configuration. Also checks that the leader's term is durable. Otherwise the node could
+ * crash, forget the term, and be elected again in the same term.
  */
 static void check_election(struct sim *sim, const struct sim_node *node)
 {
@@ -394,8 +394,9 @@ static void check_committed(struct sim *sim, struct sim_node *node, raft_index i
 }
 
 /*
- * Checks that a candidate has at most one unapplied membership change. After two changes, the old
- * and new majorities may be disjoint.
+ * Checks that a candidate has at most one unapplied membership change. If it were two changes
+ * behind, a majority of its configuration might not overlap a majority of the current
+ * configuration.
  */
 static void check_candidate(const struct sim_node *node)
 {
@@ -467,9 +468,9 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     }
     if (message->term <= node->forgotten_term) {
         /*
-         * The previous machine with this node id might have voted in this term, so skip the check
-         * for a double vote. Only that machine's vote counts, and no other candidate can still win
-         * the election.
+         * Skip the check for a double vote. This machine replaced an earlier one with the same node
+         * id, and cannot know how that machine voted in this term. A second vote is harmless,
+         * because it can no longer elect another candidate in this term.
          */
         return;
     }
@@ -486,8 +487,8 @@ static void check_acknowledgment(const struct sim_node *node, const struct raft_
     raft_term own_term = 0;
 
     /*
-     * If a later term is on disk, do not check that the acknowledged entry is on disk. The write
-     * that stored the later term might also have replaced the entry.
+     * Skip the check if the acknowledged entry may legitimately be gone from disk. It may have been
+     * compacted, or replaced by a write from a later term.
      */
     if (message->index <= node->disk.log.base_index || node->disk.hard.term > message->term) {
         return;

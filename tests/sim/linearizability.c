@@ -283,8 +283,8 @@ static void accept(struct shrink *shrink, size_t count)
 
 /*
  * Returns true if the operation had no effect, so that it can be removed from a counterexample. A
- * write must stay, because a read of its value would otherwise look invalid. Only the write's
- * response can be removed.
+ * write is never removed, because a read of its value would then look like a new violation. Only
+ * its response can be dropped.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -415,9 +415,9 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * Check the shortened history twice, because either check might reach the search
-                 * limit without a result. One check keeps the revisions of the writes whose
-                 * responses were dropped, and the other check omits them.
+                 * The first check omitted the revisions of the writes whose responses were dropped.
+                 * It might have reached the search limit without a result, so try again with those
+                 * revisions kept.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);

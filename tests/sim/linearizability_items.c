@@ -204,9 +204,9 @@ static void number_values(struct lin_items *items, uint64_t *values)
 }
 
 /*
- * Infers the revisions of PUTs, so that the search does not need to try several revisions for them.
- * If a GET returned a value that only one PUT wrote, that PUT gets the revision from the GET's
- * response. `found` is scratch space with one element for each value numbered by number_values().
+ * Infers the revisions of PUTs, so that the search has fewer candidates to try. If a GET returned a
+ * value that only one PUT wrote, that PUT must have the revision in the GET's response. `found` is
+ * scratch space with one element per value (see number_values()).
  */
 static void bind_revisions(struct lin_items *items, struct binding *found)
 {

@@ -1,10 +1,11 @@
 /*
  * Depth-first search for a linearization, with memoization.
  *
- * A search node is a set of ordered operations and the key's state after them. An operation can
- * come next if no remaining operation returned before it was invoked. The search succeeds when all
- * completed operations are ordered. A pending operation may take effect at any time after its
- * invocation, or never.
+ * A search node is a set of ordered operations and the key's state after them. An operation is
+ * "completed" if it has a response, and "pending" otherwise. An operation can come next if no
+ * remaining operation returned before it was invoked. The search succeeds when all completed
+ * operations are ordered. A pending operation may take effect at any time after its invocation, or
+ * never.
  *
  * The following rules prune the search without changing its result:
  *
@@ -18,7 +19,7 @@
  *     States and completed operations are compared by a 128-bit hash, so the chance of a collision
  *     is negligible.
  *
- * A write with an unknown revision still has a revision, higher than the previous one. The search
+ * If a write's revision is unknown, it can be any revision above the previous write's. The search
  * tries each relevant candidate from lin_items_next_revision().
  *
  * The search can reach its limits if it uses a pending write early and needs it much later, because
@@ -97,8 +98,8 @@ struct node {
 };
 
 /*
- * A write without a response that the search should postpone in a retry. The search needed this
- * write at its deepest dead end, but had already used the write earlier.
+ * A write without a response that the search should postpone in a retry. The search ordered this
+ * write too early, so the write was no longer available when a later operation needed it.
  */
 struct postponement {
     /* The write's index in the input array, or SIZE_MAX if there is no write to postpone. */
@@ -207,8 +208,8 @@ static int grow_visits(struct search *search)
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
     /*
-     * Stop at a visit that is on the search stack. All earlier visits in its previous_pending chain
-     * are on the current search path too.
+     * Stop at the first visit that is on the search stack. That visit and its predecessors lie on
+     * the current search path, so the current node has used their writes too.
      */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
@@ -512,9 +513,9 @@ static void ascend(struct search *search)
 }
 
 /*
- * Chooses a write to postpone in a retry, if the search is at its deepest dead end so far. Of the
- * already used writes that have no response, picks the latest one that would let the search
- * continue.
+ * Chooses a write to postpone in a retry. Does nothing unless this dead end is the deepest so far.
+ * The chosen write has no response, has already been ordered, and would let the search continue if
+ * it came here instead. If several writes qualify, the latest is chosen.
  */
 static void note_dead_end(struct search *search)
 {
@@ -648,9 +649,9 @@ int lin_search(const struct lin_operation *operations, size_t count,
         rc = search_once(stricter, count, limits, &retried, steps, &postponement);
     }
     /*
-     * Postponing a write only adds constraints, so a linearization found in a retry is also valid
-     * for the original history. A violation found in a retry proves nothing, because the added
-     * constraints could have caused it.
+     * Accept a retry's result only if it found a linearization. Postponing a write adds a
+     * constraint, so that linearization is also valid for the original history. A violation proves
+     * nothing, because the added constraint could have caused it.
      */
     if (rc == MS_OK && retried == LIN_OK) {
         *result = LIN_OK;

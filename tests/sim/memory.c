@@ -26,8 +26,9 @@ void memory_draw(struct sim *sim)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
         /*
-         * Inject no allocation failures. A failed tick is skipped, which has the effect of clock
-         * drift, and RAFT_READ_LEASE does not tolerate clock drift.
+         * Inject no allocation failures in a run with RAFT_READ_LEASE. An allocation failure can
+         * make a node skip a tick. That acts like clock drift, which this read mode does not
+         * tolerate.
          */
         sim->profile.alloc_failure_permille = 0;
     }

@@ -87,10 +87,10 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
 }
 
 /*
- * Returns true if the message is a vote from a new machine that has replaced a member, and the
- * recipient has not applied that membership change yet. The recipient would count the vote as
- * coming from the old machine. Real nodes detect this case by comparing the ids of their data
- * directories.
+ * Returns true if the recipient would mistake this vote for one from a replaced machine. That
+ * happens if the sender is a new machine with the same node id, and the recipient has not yet
+ * applied the membership change that added the sender. Real nodes detect this by comparing data
+ * directory ids.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                      const struct raft_message *packet)

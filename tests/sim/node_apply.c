@@ -135,9 +135,9 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * No configuration is being written for this membership change. Either the change was
-         * invalid, or a snapshot includes it. In the second case, wait until that snapshot is
-         * durable.
+         * No configuration is being written for this membership change, for one of two reasons. If
+         * the change was invalid, the entry can be applied now. If a received snapshot includes the
+         * change, the entry must wait until that snapshot is durable.
          */
         return entry->index > node->snapshot_seen;
     }

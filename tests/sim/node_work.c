@@ -191,9 +191,9 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * Stores the commit index in the status page, which survives a raftd crash. A follower stores no
- * index above journal_settled(), because the later entries on its disk might still be replaced. A
- * leader needs no such limit, because it never replaces entries.
+ * Stores the commit index in the status page, which survives a raftd crash. The stored index must
+ * not cover entries on disk that are about to be replaced, so a follower caps it at
+ * journal_settled(). A leader needs no cap, because it never replaces its entries.
  */
 static void publish(struct sim_node *node)
 {
@@ -226,9 +226,9 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Store the commit index in the status page at exactly this point. The Raft core's messages
-     * must have been routed, because they show which log entries are about to be replaced. However,
-     * no message must have been delivered yet.
+     * Store the commit index in the status page after the Raft core's messages are routed, but
+     * before any is delivered. Routing queues the log writes, which tell publish() which entries
+     * are about to be replaced.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -341,8 +341,8 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /*
-         * Before it crashed, this node might have confirmed a leader lease that is still valid. A
-         * vote could elect a second leader during that lease, so ignore the vote request.
+         * Ignore the vote request. Before it crashed, this node might have confirmed a leader lease
+         * that is still valid. Its vote could elect a second leader during that lease.
          */
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;

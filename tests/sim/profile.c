@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * Configures a run that uses RAFT_READ_LEASE. That mode is unsafe under partitions, because a
- * leader notices the loss of its peers only at its next quorum check. The run therefore has no
- * faults. The leader changes only through leadership transfers and member removals.
+ * Configures a run that uses RAFT_READ_LEASE. The run has no faults, because that mode is unsafe
+ * under partitions: a partitioned leader keeps serving reads until its next quorum check. The
+ * leader changes only through leadership transfers and member removals.
  */
 static void draw_core_lease(struct sim *sim)
 {

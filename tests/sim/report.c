@@ -140,8 +140,9 @@ void report_fail(const char *invariant, const char *format, ...)
 }
 
 /*
- * Signal handler that reports a crash. The handler uses stdio, which is not async-signal-safe. This
- * is acceptable because the crash occurs in the Raft core, which never uses stdio.
+ * Signal handler that reports a crash. Using stdio is safe here, although stdio is not
+ * async-signal-safe. The crash occurs in the Raft core, which never uses stdio, so the signal
+ * cannot interrupt a stdio call.
  */
 static void crashed(int number)
 {

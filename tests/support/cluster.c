@@ -31,8 +31,8 @@ bool cluster_can_cut(const struct cluster *cluster)
 /* ---- preparation ----------------------------------------------------------------------------- */
 
 /*
- * Writes the cluster key into the first node's directory, because that directory is removed even if
- * the test dies.
+ * Writes the cluster key into the first node's directory. That directory is removed even if the
+ * test dies, so the key file is never left behind.
  */
 static void write_key(struct cluster *cluster)
 {
@@ -260,8 +260,8 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     size_t count;
 
     /*
-     * Signal the supervisor before its workers. With SIGSTOP, the supervisor is then already
-     * suspended and cannot react to the suspension of its workers.
+     * Signal the supervisor before its workers. Otherwise, with SIGSTOP, the supervisor could
+     * notice the suspended workers and react before it is suspended itself.
      */
     (void)kill(node->pid, signal_number);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);

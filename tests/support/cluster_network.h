@@ -24,8 +24,8 @@ struct cluster_network {
 
 /*
  * Moves the calling thread into a new network namespace, and creates one namespace per node. The
- * process must have no other threads. If the machine does not permit namespaces, sets *reason and
- * returns false. Even then, the thread might already be in a new namespace.
+ * process must have no other threads. If the machine does not permit this, sets *reason and returns
+ * false. A failure does not return the thread to its original namespace.
  */
 bool cluster_network_create(struct cluster_network *network, size_t count, const char **reason);
 

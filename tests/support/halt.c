@@ -82,8 +82,8 @@ bool halt_init(struct halt *halt, pid_t pid, halt_is_reached *is_reached, const 
             write(ends[1], "", 1) == 1) {
             while (waitpid(-1, NULL, __WALL) > 0) {
                 /*
-                 * Keep calling waitpid(), because the parent of a traced process is notified of the
-                 * exit only after the tracer has reaped that process.
+                 * Keep calling waitpid(). When a traced process exits, its parent is not notified
+                 * until the tracer has reaped it.
                  */
             }
         }

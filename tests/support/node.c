@@ -237,8 +237,8 @@ void node_spawn(struct node *node, const struct node_launch *launch)
         exec_node(node, launch, &line);
     }
     /*
-     * The child makes the same setpgid() call, so that the process group exists no matter which
-     * process runs first.
+     * Both parent and child call setpgid(), so that the process group exists no matter which of
+     * them runs first.
      */
     (void)setpgid(node->pid, node->pid);
     node->pid_fd = pidfd_open(node->pid, 0);

@@ -17,8 +17,8 @@ enum {
     PATH_BYTES = 64,
     PAUSE_MS = 2, /* Pause after a successful request, to leave CPU time for the nodes. */
     /*
-     * Pause after a failed request. It is longer, so that requests that fail instantly do not fill
-     * the array of request records.
+     * Pause after a failed request. Requests can fail instantly, so without this longer pause they
+     * would quickly fill the array of request records.
      */
     FAILURE_PAUSE_MS = 10
 };

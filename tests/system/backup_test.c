@@ -295,7 +295,11 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
     node_finish(&node);
 }
 
-/* The first restore puts the revision ahead of the clock, so the second one needs the option. */
+/*
+ * A restore normally derives its new revision from the clock. The first round uses --min-revision
+ * to set a revision above that value. In the second round, a restore without --min-revision must
+ * therefore print a warning.
+ */
 Test(backup, a_restore_stays_above_the_minimum_revision)
 {
     name_backup();

@@ -140,8 +140,9 @@ static bool mount_small_disk(void)
 }
 
 /*
- * Returns how much disk space the test should leave free when it fills the disk. RocksDB needs free
- * space to flush the writes it has accepted, whereas the WAL preallocates its space.
+ * Returns how much disk space the test should leave free when it fills the disk. RocksDB needs
+ * some, to flush the writes that it has already accepted. The WAL needs none, because it
+ * preallocates its files.
  */
 static uint64_t space_to_leave(void)
 {
@@ -340,8 +341,8 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
     cr_assert_eq(getrandom(large, sizeof(large), 0), sizeof(large));
     node_start(&node, "--request-timeout", "1000", "--history-max-bytes", "4M", NULL);
     /*
-     * Take one snapshot, so that the snapshot thread lowers its priority and freeze_background()
-     * can find it.
+     * Take one snapshot first. freeze_background() recognizes the snapshot thread by its low
+     * priority, which the thread sets during its first snapshot.
      */
     admin_command(&node, "snapshot", text, sizeof(text));
     frozen = freeze_background(threads);
@@ -398,8 +399,9 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * When the Raft log is stored in RocksDB, the node can only estimate the log's size, and therefore
- * also the space that the next snapshot needs. Deletes must still end a disk space shortage.
+ * Deletes must end a disk space shortage even when the Raft log is stored in RocksDB. In that
+ * setup, the node has only estimates of the log's size and of the space that the next snapshot
+ * needs.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
@@ -606,8 +608,8 @@ static int fill_with_small_keys(void)
 }
 
 /*
- * Deleting many keys at once needs more space than the keys themselves. The delete waits while
- * neither memory nor the disk has that space, and is applied as soon as the disk has it.
+ * A delete of many keys needs more free space than those keys occupy. While neither memory nor the
+ * disk has enough, the delete waits. It is applied as soon as the disk has enough space.
  */
 Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
 {

@@ -92,9 +92,9 @@ static bool lists_alarm(size_t at, bool wanted)
 }
 
 /*
- * Waits until a state check has confirmed the state of every member. A member whose state came from
- * a snapshot and is not yet confirmed cannot help to outvote another member. After this wait, any
- * two members can outvote the third.
+ * Waits until a state check has confirmed the state of every member, so that any two members can
+ * outvote the third. Until then, a member whose state came from a snapshot does not count toward
+ * such a majority.
  */
 static void wait_confirmed(void)
 {
@@ -201,7 +201,7 @@ static void assert_repaired(size_t at)
     WAIT_FOR(node_log_has(node_at(at), LOG_REPAIRED));
     WAIT_FOR(has_value(at));
     wait_confirmed();
-    WAIT_FOR(lists_alarm(at % NODES, false)); /* A learner does not serve this call. */
+    WAIT_FOR(lists_alarm(at % NODES, false)); /* Learners do not list alarms, so ask a voter. */
     files_path(path, sizeof(path), "%s/diverged-state", node_at(at)->node_dir);
     cr_assert_eq(files_list(path, "", names, 2), 1, "the diverged state is kept");
 }
@@ -274,9 +274,9 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
 }
 
 /*
- * Two members are corrupted in different ways, so no state has a majority. State checks begin only
- * when the third member restarts with checks enabled. No check can therefore run between the two
- * corruptions.
+ * Two members are corrupted in different ways, so no state has a majority. A state check between
+ * the two corruptions would repair the first member. To prevent that, checks start only afterward,
+ * when the third member restarts with checks enabled.
  */
 Test(divergence, nothing_is_overwritten_without_a_majority)
 {
@@ -361,7 +361,10 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
     finish();
 }
 
-/* The empty file is what a crash leaves before the member's hash has been committed. */
+/*
+ * The test creates an empty quarantine file. A quarantined member leaves such a file if it crashes
+ * before its state hash is committed.
+ */
 Test(divergence, member_that_restarts_in_quarantine_raises_its_alarm)
 {
     char path[FILES_PATH_BYTES];
@@ -421,14 +424,17 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
     WAIT_FOR(node_log_has(node_at(1), "there is no clear majority"));
     node_stop(node_at(1));
 
-    /* Each request is a log entry, and each snapshot compacts the log. */
+    /*
+     * Make both running members compact their logs beyond what the stopped member has. The PUTs
+     * fail, but each still adds a log entry, which leads to snapshots and log compaction.
+     */
     for (size_t i = 0; i < NODES; i += 2) {
         WAIT_FOR(lists_alarm(i, true));
         applied = admin_status_number(node_at(i), "applied");
         WAIT_FOR(request(i, "PUT", "/other", value) >= 500 &&
                  admin_status_number(node_at(i), "first_index") > applied + 10);
     }
-    /* A restarted raftd has none of the compacted entries in its memory. */
+    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
     (void)admin_kill_worker(node_at(0), "raftd", SIGKILL);
     (void)admin_kill_worker(node_at(2), "raftd", SIGKILL);
     cluster_spawn(&cluster, 1);
@@ -500,7 +506,10 @@ Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
     start_with_corrupt_sst(0);
     assert_corruption_repaired(0);
 
-    /* The repair has flushed the value. The startup replays the writes that follow that flush. */
+    /*
+     * The repair flushed the value to an SST file. Write the value again, so that the next startup
+     * must replay these writes and finds the corrupt SST file while doing so.
+     */
     put_value();
     put_value();
     cluster_kill(&cluster, 0, false);

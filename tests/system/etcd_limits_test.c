@@ -252,7 +252,11 @@ Test(etcd_limits, lock_waiter_that_disconnects_is_dequeued)
     node_finish(&node);
 }
 
-/* The lock L goes to lease 1 at once and to lease 2 after a wait. Lease 3 still waits. */
+/*
+ * Leases 1, 2 and 3 request lock L in that order. Lease 1 gets the lock and releases it to lease 2.
+ * When apid restarts, the holder (lease 2) must keep its key, and the waiter (lease 3) must lose
+ * its key.
+ */
 Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
 {
     bool closed;
@@ -275,7 +279,10 @@ Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
 
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"1\"");
-    /* This write follows every withdrawal that the new apid has proposed. */
+    /*
+     * Use this write as a barrier. Once it completes, all deletions of waiters' keys that the new
+     * apid has proposed are applied.
+     */
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":4}"), 200);
     ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);
     cr_assert_not_null(strstr(response.body, "\"key\":\"TC8y\""), "%s", response.body);

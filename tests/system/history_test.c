@@ -113,8 +113,9 @@ static void wait_compacted(size_t at, uint64_t revision)
 }
 
 /*
- * Waits until the leader knows which revisions the follower's clients still need. The follower
- * sends that report before it forwards this function's write on the same connection.
+ * Waits until the leader knows which revisions the follower's clients still need. Pauses until the
+ * follower has sent its report, and then writes through the follower. The write follows the report
+ * on the same connection, so its success proves that the report arrived.
  */
 static void wait_reported(size_t follower)
 {

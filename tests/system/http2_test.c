@@ -365,9 +365,9 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * The node notices that a client is not reading only after it has produced a response. Range reads
- * run in small steps, so the node has started many of them by then. Their memory must be bounded
- * too.
+ * Memory must stay bounded when a client requests many ranges and reads no responses. The node
+ * notices such a client only after producing a response. Range reads run interleaved in small
+ * steps, so many are already in progress by then.
  */
 Test(http2, unread_range_responses_are_bounded)
 {

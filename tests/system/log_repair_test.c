@@ -80,8 +80,8 @@ static const char *key_of(int number)
 }
 
 /*
- * Corrupts the entries in the middle of the Raft log, which a binary search for terms reads first.
- * Calling this function again undoes the corruption.
+ * Corrupts the entries in the middle of the Raft log. Term lookups use a binary search, so they
+ * read these entries first. Calling this function again undoes the corruption.
  */
 static void flip_bits(void)
 {

@@ -18,7 +18,8 @@ enum {
     SLEEP_MS = 2500,
     /*
      * Time limit for a partitioned leader to step down. The leader checks its quorum once per
-     * election timeout, and the second check after the partition fails.
+     * election timeout. The first check can still pass on responses from before the partition, so
+     * only the second is certain to fail.
      */
     STEP_DOWN_MS = 3 * ELECTION_TIMEOUT_MS
 };

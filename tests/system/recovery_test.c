@@ -79,8 +79,8 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 }
 
 /*
- * The checkpoint that a shutdown writes is valid only for the next startup. At any later startup,
- * it would lack the writes made since then.
+ * A checkpoint written at shutdown must be used only by the next startup. A later startup would
+ * lose the writes made after the checkpoint.
  */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
@@ -459,8 +459,8 @@ Test(recovery_by_default, memory_files_of_a_deleted_node_are_removed)
 }
 
 /*
- * A node that has lost its Raft log looks like a new node. Startup must still fail, because the
- * identity file records that the data directory has been used before.
+ * Startup must fail if the Raft log is missing. Without its log the node looks new, but the
+ * identity file shows that the data directory has been used before.
  */
 Test(recovery_by_default, missing_log_directory_fails_startup)
 {
@@ -525,9 +525,9 @@ static long last_replayed(void)
 }
 
 /*
- * Simulates a power failure, and arranges for the next storaged to block before it replays the log.
- * To do so, takes a file lease (see fcntl(2)) on a file that storaged opens first. Closing the
- * returned descriptor unblocks storaged.
+ * Simulates a power failure, and makes the next storaged block before it replays the log. storaged
+ * blocks on opening a file on which this function holds a file lease (see fcntl(2)). Close the
+ * returned descriptor to unblock storaged.
  */
 static int cut_power_and_hold_storaged(void)
 {

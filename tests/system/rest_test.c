@@ -211,8 +211,8 @@ Test(rest, malformed_conditions_are_rejected)
         int status = send_with("PUT", "/k", "1", headers[i]);
 
         /*
-         * Status 412 is as correct as 400, because an ETag that this server never issued cannot
-         * match.
+         * Accept either 400 or 412. The server can reject the header as malformed (400), or treat
+         * it as an ETag that does not match (412).
          */
         cr_assert(status == 400 || status == 412, "%s: %d", headers[i], status);
         assert_error_body(status);

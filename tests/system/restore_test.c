@@ -254,8 +254,8 @@ static void find_snapshot(char path[FILES_PATH_BYTES])
 }
 
 /*
- * The node's snapshot is corrupt, and there are no newer writes. If the node did not verify the
- * snapshot file, the backup would be a copy of that corrupt file.
+ * A backup normally copies the node's latest snapshot if there are no newer writes. Here that
+ * snapshot is corrupt. The node must detect the corruption and still produce a valid backup.
  */
 Test(restore, backup_is_valid_even_if_the_local_snapshot_is_corrupt)
 {

@@ -81,9 +81,8 @@ static void make_leader(size_t position)
 }
 
 /*
- * Waits until the supervisor has marked a new node's data directory as in use. The supervisor
- * writes nothing to disk after that. If the test froze the disk earlier, writing the mark would
- * block the supervisor.
+ * Waits until the supervisor has marked a new node's data directory as in use. This is the
+ * supervisor's last disk write, so freezing the disk afterward cannot block the supervisor.
  */
 static void wait_marked_in_use(const struct node *node)
 {
@@ -159,9 +158,9 @@ static double read_index_count(size_t at)
 }
 
 /*
- * Waits until the leader serves reads from its lease, which means that reads succeed for a while
- * without ReadIndex requests. The lease starts only after a quorum has confirmed the leader, and
- * each membership change during bootstrap interrupts the lease briefly.
+ * Waits until the leader serves reads from its lease, which shows as reads succeeding for a while
+ * without ReadIndex requests. A new leader does not do so at once. Its lease needs confirmation by
+ * a quorum, and is interrupted by each membership change during bootstrap.
  */
 static void wait_lease(struct traffic *reader, size_t leader)
 {

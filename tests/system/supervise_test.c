@@ -308,9 +308,9 @@ static bool stop_among_busy_clients(void)
 }
 
 /*
- * During shutdown, open connections can finish their requests. A recently active client gets
- * "Connection: close" in its next response. If the node closed the connection without notice, a
- * request that is already in flight would often fail.
+ * During shutdown, the node must warn a recently active client with "Connection: close" in its next
+ * response. Closing the connection without warning would often break a request that is already in
+ * flight.
  */
 Test(supervise, shutdown_sends_connection_close_to_active_clients)
 {

@@ -19,7 +19,7 @@ Test(upgrade, older_build_stops_when_it_receives_a_newer_snapshot)
     while (status_number_at(1, "first_index") < 20) {
         put(1, "/k", "v");
     }
-    /* A restarted raftd has none of the compacted entries in its memory. */
+    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
     (void)admin_kill_worker(&peers[1].node, "raftd", SIGKILL);
     put(1, "/k", "v");
     ASSERT_CTL(ctl(1, "member add 2 %s --learner", peers[2].url), 0);

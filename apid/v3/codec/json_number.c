@@ -21,9 +21,9 @@ static bool is_digit(uint8_t byte)
 }
 
 /*
- * Appends a decimal digit to number->magnitude. Zeros are only counted in *zeros, and are appended
- * when a nonzero digit follows. Trailing zeros are never appended: they go into the exponent, so
- * they cannot cause an overflow.
+ * Appends a decimal digit to number->magnitude. A zero is not appended at once; it is counted in
+ * *zeros until a nonzero digit follows. Zeros at the end of the number go into the exponent
+ * instead, so they cannot overflow the magnitude.
  */
 static void add_digit(struct number *number, long *zeros, unsigned digit)
 {

@@ -64,8 +64,8 @@ struct v3 {
     size_t decompressed_in_iteration;
     size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
     /*
-     * Tickets whose Lock or Campaign call has ended. A ticket represents the call's key in a wait
-     * queue, and that key might still have to be deleted.
+     * Tickets whose Lock or Campaign call has ended. A ticket tracks the key that such a call wrote
+     * to wait for the lock. That key might still have to be deleted.
      */
     struct ms_queue abandoned_tickets;
     size_t abandoned_count;

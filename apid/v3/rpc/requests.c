@@ -89,9 +89,8 @@ static void serve(struct rpc *rpc)
 }
 
 /*
- * Returns true if the request exceeds the size limit. The size is always measured in the protobuf
- * encoding, because the JSON text of a request is larger than the Raft log entry that the request
- * produces.
+ * Returns true if the request exceeds the size limit. Even a JSON request is measured in its
+ * protobuf encoding. The JSON text would overstate the size of the resulting Raft log entry.
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
@@ -181,8 +180,8 @@ static bool process_next_request(struct rpc *rpc)
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
         /*
-         * No JSON requests remain. An empty body counts as one empty request, but only if no
-         * request has been processed yet.
+         * No JSON requests remain. The end of the body counts as an empty request only if the body
+         * contained no request at all.
          */
         return false;
     }
@@ -285,7 +284,8 @@ void requests_resume(struct v3 *v3)
 
 /*
  * Returns the total size of the complete gRPC messages at the front of `body`. If a message is too
- * large, returns len_bytes, so that the message is rejected without delay.
+ * large, returns len_bytes instead. That message is then rejected at once, without waiting for the
+ * rest of it.
  */
 static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {

@@ -320,8 +320,8 @@ const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
     struct ms_raft_status now;
 
     /*
-     * A restarting raftd can report an older term. Ignore such a status, because clients stop using
-     * a member whose term decreases.
+     * A restarting raftd can report a lower term than before. Keep the previous status in that
+     * case, because clients stop using a member whose term decreases.
      */
     if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
         /*

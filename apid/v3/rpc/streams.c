@@ -25,8 +25,8 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
         /*
-         * Only a fault of this member ends a watch. As in etcd, a watch stays open while there is
-         * no leader, for example during a partition.
+         * A watch is ended only by an outage that is caused by this member. As in etcd, a watch
+         * stays open while there is no leader, for example during a partition.
          */
         return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:
@@ -93,9 +93,11 @@ static void end_if_expired(struct rpc *rpc)
 }
 
 /*
- * Sends a space character to keep a proxy from closing the stream. JSON allows whitespace between
- * messages. The space would break a client that parses each HTTP chunk as one message, but such
- * clients do not work behind a proxy anyway.
+ * Sends a space character on a proxied JSON stream, so that the proxy does not close the stream as
+ * idle. JSON allows whitespace between messages.
+ *
+ * A client that parses each HTTP chunk as one message would fail on the space. That is acceptable,
+ * because such clients do not work behind a proxy anyway.
  */
 static void keep_proxy_alive(struct rpc *rpc)
 {

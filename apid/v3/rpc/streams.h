@@ -13,9 +13,9 @@
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
- * If the RPC needs current data and this member cannot serve it, ends the RPC with the status
- * Unavailable and returns true. See store_outage(). A missing leader ends a watch only if the
- * client sent `hasleader: true`.
+ * Ends the RPC with the status Unavailable if the RPC needs current data and this member cannot
+ * serve it (see store_outage()). Returns true if the RPC was ended. If the only problem is a
+ * missing leader, a watch is ended only if its client sent `hasleader: true`.
  */
 bool streams_end_for_outage(struct rpc *rpc);
 

@@ -1,9 +1,9 @@
 /*
  * The LeaseKeepAlive stream, through which a client renews its leases.
  *
- * Each renewal is a log entry, and a client uses one stream for all its leases. To avoid one fsync
- * per lease, the renewals of a stream are proposed without waiting for earlier results. Responses
- * are sent in request order.
+ * A client uses one stream for all its leases, and each renewal is a Raft log entry. Renewals are
+ * proposed without waiting for earlier results, so that several entries can share one fsync.
+ * Responses are sent in request order.
  */
 #include <stdlib.h>
 
@@ -12,7 +12,7 @@
 
 /*
  * Limit on lease renewals in progress across all streams, so that renewals cannot delay other
- * writes for long. Each stream is allowed one renewal in progress even when the limit is reached.
+ * writes for long. A stream with no renewal in progress may start one even at the limit.
  */
 #define RENEWALS_MAX 256
 

@@ -101,7 +101,9 @@ static void respond_with_time(struct rpc *rpc, uint64_t remaining_ms)
     struct v3_lease_time_to_live_response response = {
         .header = rpc_header(rpc, state->info.revision), .id = request->id, .ttl = -1};
 
-    /* Report an expired lease as existing until it is revoked, because it can still be renewed. */
+    /*
+     * A lease that has expired can still be renewed until it is revoked, so report it as existing.
+     */
     if (state->info.status == MS_OK) {
         response.ttl = (int64_t)(remaining_ms / 1000);
         response.granted_ttl = (int64_t)state->info.ttl_s;

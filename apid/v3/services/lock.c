@@ -47,7 +47,8 @@ static void respond_acquired(struct rpc *rpc, uint64_t revision)
 
     /*
      * Do not grant the lock after the client's deadline, because the client would discard the
-     * response. The periodic deadline check might not have run yet.
+     * response. The periodic deadline check normally ends such a call, but it might not have run
+     * yet.
      */
     if (rpc->deadline.ns != 0 && rpc->deadline.ns <= ms_clock_now().ns) {
         rpc_reject(rpc, V3_ERROR_DEADLINE);

@@ -203,8 +203,8 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
 
 /*
  * Returns the compact revision for a HashKV response. As in etcd, it is -1 if the history was never
- * compacted. The result is capped at the hashed revision, because history might have been compacted
- * further since the keys were read.
+ * compacted. A compaction after the keys were read can move past the revision that was hashed. In
+ * that case, the hashed revision is returned instead.
  */
 static int64_t compact_revision(const struct rpc *rpc)
 {

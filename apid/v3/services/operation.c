@@ -17,8 +17,8 @@ static uint64_t clamp_to_zero(int64_t number)
 
 /*
  * Converts a Range filter such as max_mod_revision to an upper revision bound. A filter value of 0
- * means no limit. A negative value matches no key, so the function then sets the lower bound *lower
- * to UINT64_MAX.
+ * means no limit. A negative value must match no key, which an unsigned upper bound cannot express.
+ * In that case, the lower bound *lower is set to UINT64_MAX instead.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {

@@ -56,7 +56,8 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     ticket->rpc = rpc;
     ticket->options = *options;
     /*
-     * The ticket's key starts with the wait queue's prefix, so one copy of the prefix serves both.
+     * The wait queue's prefix is also the start of the ticket's key, so the prefix is stored only
+     * once.
      */
     ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
     at = ticket->data + queue->key_bytes;
@@ -77,7 +78,10 @@ struct ms_key_range ticket_key(const struct ticket *ticket)
     return ticket->key;
 }
 
-/* Sets whether the key must be withdrawn, and updates the ticket table to match. */
+/*
+ * Sets whether the ticket's key must be deleted if the call ends without the lock. Updates the
+ * ticket table to match.
+ */
 static void set_must_withdraw(struct ticket *ticket, bool must_withdraw)
 {
     struct ticket_table *table = ticket->v3->ticket_table;
@@ -163,7 +167,10 @@ void ticket_release(struct ticket *ticket)
     }
 }
 
-/* Creates an abandoned ticket from a previous apid's record. tickets_pump() withdraws the key. */
+/*
+ * Creates a ticket for a key that a previous apid left in the ticket table. The ticket has no RPC,
+ * and tickets_pump() deletes its key.
+ */
 static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
 {
     struct ticket *ticket = calloc(1, sizeof(*ticket) + record->key_bytes);
@@ -271,16 +278,16 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if this ticket overwrote a version of its key that another ticket is waiting to
- * delete. The other ticket's deletion will fail, because the key's mod revision has changed. This
- * ticket must therefore take over the deletion.
+ * Returns true if this ticket's write overwrote a key that another ticket still has to delete. That
+ * ticket deletes the key only if its mod revision is unchanged, so its deletion will now fail. This
+ * ticket must take over the deletion.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
         /*
-         * Equal create revisions imply the same key, because each ticket's write creates only one
-         * key.
+         * Compare create revisions instead of keys. A ticket's write creates at most one key, so no
+         * two ticket keys share a create revision.
          */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
@@ -309,9 +316,9 @@ static void on_written(void *ctx, const struct store_result *result)
 
         ticket->position = position;
         /*
-         * Decide whether the key must be deleted if this call ends without the lock. Keep a key
-         * that was already first in the queue, because the client might hold the lock through an
-         * earlier call.
+         * Decide whether the key must be deleted if this call ends without the lock. Normally it
+         * must be, if this call wrote the key. The exception is a key that was first in the queue
+         * before this write: the client might hold the lock through an earlier call.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));
@@ -343,8 +350,8 @@ void ticket_write(struct ticket *ticket)
     enum ms_result_code code;
 
     /*
-     * Skip the put if the lock was already granted with this key and value. As in etcd, the lock
-     * holder can then repeat its call without changing the revision.
+     * Skip the put if the lock was already granted with this key and value. As in etcd, a lock
+     * holder that repeats its call then causes no new revision.
      */
     ticket->compares[0] = (struct ms_compare){
         .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};

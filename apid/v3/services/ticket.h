@@ -3,17 +3,17 @@
  *
  * A call that ends without the lock must not leave its key behind, because the lease may live on.
  * The ticket therefore outlives the call. It waits for the outcome of a write in progress, and then
- * withdraws the key, retrying until the deletion is committed.
+ * deletes the key, retrying until the deletion is committed.
  *
  * The client may meanwhile have retried on another member with the same lease, and thus the same
- * key. Two rules keep a late withdrawal from releasing the lock of that second call:
+ * key. Two rules keep a late deletion from releasing the lock of that second call:
  *
  *   - A ticket deletes the key only if the key still has the mod revision that the ticket wrote.
- *   - A call acquires the lock only with a mod revision that no ticket will withdraw: one that it
+ *   - A call acquires the lock only with a mod revision that no ticket will delete: one that it
  *     wrote itself, or one with which this process has already granted the lock.
  *
- * A key that must be withdrawn is also recorded in the ticket table (ticket_table.h), so that the
- * next apid withdraws it if this process dies. The record is removed before the lock is granted.
+ * A key that must be deleted is also recorded in the ticket table (ticket_table.h), so that the
+ * next apid deletes it if this process dies. The record is removed before the lock is granted.
  */
 #ifndef METASTORE_APID_V3_SERVICES_TICKET_H
 #define METASTORE_APID_V3_SERVICES_TICKET_H
@@ -72,21 +72,21 @@ void ticket_grant(struct ticket *ticket);
 void ticket_release(struct ticket *ticket);
 
 /*
- * Opens the ticket table in `fd`, which the caller keeps, and schedules the withdrawal of the keys
- * that a previous apid left there. Call it before the first request. Returns the errors of
- * ticket_table_open().
+ * Opens the ticket table in `fd`, and schedules the deletion of the lock keys that a previous apid
+ * recorded there. The caller keeps ownership of `fd`. Call this function before the first request.
+ * Returns the errors of ticket_table_open().
  */
 int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 
 /*
- * Retries failed deletions of the keys that ended Lock and Campaign calls left behind. Call this
- * function in every event loop iteration.
+ * A Lock or Campaign call that ends without the lock must have its key deleted. This function
+ * retries the deletions that have failed. Call it in every event loop iteration.
  */
 void tickets_pump(struct v3 *v3, struct ms_instant now);
 
 /*
- * Frees the tickets that await their withdrawal, but leaves their records in the ticket table. Call
- * it only when apid exits.
+ * Frees the tickets whose keys have not been deleted yet. Their records stay in the ticket table,
+ * so that the next apid deletes those keys. Call this function only when apid exits.
  */
 void tickets_fini(struct v3 *v3);
 

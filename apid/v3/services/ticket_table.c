@@ -22,14 +22,14 @@ struct slot_fields {
 };
 
 struct slot {
-    _Atomic uint64_t checksum; /* Covers the fields and the key. It is 0 if the slot is free. */
+    _Atomic uint64_t checksum; /* Checksum of `fields` and the key, or 0 if the slot is free. */
     struct slot_fields fields;
     uint8_t short_key[SHORT_KEY_BYTES];
 };
 
 /* The shared memory. Only the pages that have been accessed use physical memory. */
 struct region {
-    uint32_t used; /* The slots with a higher number have never held a record. */
+    uint32_t used; /* Highest slot number that has ever held a record. */
     struct slot slots[TICKET_TABLE_SLOTS];
     uint8_t long_keys[TICKET_TABLE_SLOTS][MS_KEY_BYTES_MAX];
 };
@@ -38,7 +38,8 @@ struct ticket_table {
     struct region *region;
     uint32_t used; /* Private copy of region->used. */
     uint32_t free_count;
-    uint32_t free_slots[TICKET_TABLE_SLOTS]; /* Stack of the free slots up to number `used`. */
+    /* Stack of the slots that once held a record and are now free. */
+    uint32_t free_slots[TICKET_TABLE_SLOTS];
 };
 
 static uint8_t *key_of(struct region *region, uint32_t slot)

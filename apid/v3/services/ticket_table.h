@@ -3,7 +3,7 @@
  * lock.
  *
  * The table is in shared memory that the supervisor keeps when apid dies. The calls of a dead apid
- * have all ended, so the next apid withdraws every key that it finds in the table (ticket.h).
+ * have all ended, so the next apid deletes every key that it finds in the table (ticket.h).
  *
  * apid may die in the middle of an update, or corrupt the table when it crashes. Each record
  * therefore has a checksum, and a record with a wrong checksum is ignored. Losing a record is safe,
@@ -25,7 +25,10 @@
 
 struct ticket_table;
 
-/* A key and the state in which a ticket's write left it. */
+/*
+ * A lock key, with the revisions and version that it had right after its Lock or Campaign call
+ * wrote it.
+ */
 struct ticket_record {
     const uint8_t *key;
     size_t key_bytes;
@@ -35,8 +38,8 @@ struct ticket_record {
 };
 
 /*
- * Takes over a record of a previous apid. The record's key is valid only during the call. Returns
- * MS_OK or MS_ENOMEM.
+ * Callback that receives a record that a previous apid left in the table. The record's key is valid
+ * only during the call. Returns MS_OK or MS_ENOMEM.
  */
 typedef int ticket_table_visit(void *ctx, uint32_t slot, const struct ticket_record *record);
 

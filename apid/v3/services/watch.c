@@ -128,9 +128,10 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * Returns true if the client is etcd's Go client, which sends a client-api-version header. Go
- * programs might rely on receiving historical events in one large message, as etcd sends them.
- * Other clients receive smaller batches, because they reject messages of several megabytes.
+ * Returns true if the client is etcd's Go client, recognized by its client-api-version header. That
+ * client gets historical events in one large message, as it does from etcd, because Go programs
+ * might rely on that behavior. Other clients get smaller messages, because they reject messages of
+ * several megabytes.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {

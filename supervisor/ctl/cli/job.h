@@ -1,10 +1,12 @@
 /*
- * Job: a child process together with its descendants in the same process group.
+ * Job: a child process together with its descendants in the same process group. A descendant that
+ * leaves the group, such as a daemon, is no longer part of the job.
  *
  * A job normally has its own process group, which is killed if metastorectl dies. A job that must
- * read from the terminal shares metastorectl's group instead. Orphaned descendants become children
- * of metastorectl, so metastorectl can tell when the job's last process has exited. A descendant
- * that leaves the group, such as a daemon, is no longer part of the job.
+ * read from the terminal shares metastorectl's group instead.
+ *
+ * Orphaned descendants become children of metastorectl, so metastorectl can tell when the job's
+ * last process has exited.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_JOB_H
 #define METASTORE_SUPERVISOR_CTL_CLI_JOB_H

@@ -4,9 +4,9 @@
  * A call tries the endpoints in turn until one responds or the timeout expires. The next call
  * starts at the endpoint that was used last.
  *
- * A write is retried only if it is certain that the write was not applied. To make unknown outcomes
- * rare, a write is sent only to a node that has served a linearizable read. A hung or partitioned
- * node cannot serve that read, so it is skipped before the write is sent.
+ * A write is retried only if it is certain that the write was not applied. A write sent to a hung
+ * or partitioned node has an unknown outcome and so cannot be retried. To avoid such nodes, the
+ * client sends a write only to a node that has served a linearizable read.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H

@@ -38,9 +38,9 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
 }
 
 /*
- * libcurl calls this function just before sending a request. The function aborts any attempt to
- * send the same request twice. libcurl makes such an attempt if a reused connection breaks before
- * the response arrives, although the server may already have applied the request.
+ * Keeps libcurl from sending a request twice. If a reused connection breaks before the response
+ * arrives, libcurl resends the request, although the server may already have applied it. libcurl
+ * calls this function before each send, and the function aborts the second one.
  */
 static int on_connected(void *ctx, char *address, char *own_address, int port, int own_port)
 {

@@ -2,9 +2,9 @@
  * A watch that survives node failures. It delivers each change of a key range exactly once and in
  * order.
  *
- * A broken watch is reopened after the last revision that it delivered. A watch also receives
- * nothing if its node hangs, so the watcher sends a periodic read to check that the node still
- * responds.
+ * A broken watch is reopened after the last revision that it delivered. A watch on a hung node does
+ * not break but only goes silent, so the watcher periodically sends a read to check that the node
+ * still responds.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H

@@ -236,12 +236,12 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target store has caught up with the source store. A watch without new
- * events does not prove that. Comparing revisions does not work either, because the source's
- * revision also advances for keys outside the copied prefix.
+ * Prints "equal" if the target store has caught up with the source store. Two checks prove that. If
+ * the source has no key newer than mirror->revision, all puts have been copied. If both stores also
+ * have the same number of keys, all deletes have been copied.
  *
- * Two checks are used instead. If the source has no key newer than mirror->revision, all puts have
- * been copied. If both stores also have the same number of keys, all deletes have been copied.
+ * Simpler checks do not work. A watch without new events may just be lagging, and the source's
+ * revision also advances for keys outside the copied prefix.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {

@@ -2,10 +2,10 @@
  * The commands `metastorectl lock` and `metastorectl elect`. An election is a lock whose key has a
  * value.
  *
- * A program that runs under a lock is stopped before another client can acquire the lock. The
- * program gets SIGTERM when the lease cannot be renewed, and SIGKILL at the earliest time at which
- * the lease can expire. The lock is held until all processes of the program are gone
- * (supervisor/ctl/cli/job.h).
+ * The lock is held until all processes of the program that runs under it have exited
+ * (supervisor/ctl/cli/job.h). If the lease cannot be renewed, the program must stop before another
+ * client can acquire the lock. It first gets SIGTERM, and then SIGKILL at the earliest time at
+ * which the lease can expire.
  */
 #include <signal.h>
 #include <stdio.h>

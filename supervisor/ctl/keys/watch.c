@@ -86,8 +86,9 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 
 /*
  * State of the `history` command. The command watches the key from the oldest available revision to
- * get all changes, including deletions. After a compaction, the watch does not report the version
- * that was current at the compact revision, so a separate read fetches that version.
+ * get all changes, including deletions. A separate read fetches the version that was current at the
+ * compact revision. The watch cannot report that version, because the change that created it has
+ * been compacted.
  */
 struct history {
     struct command_context *ctx;

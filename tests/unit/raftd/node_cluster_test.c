@@ -227,9 +227,8 @@ static void drain_api(struct world *world)
 }
 
 /*
- * A restarted node must learn the index that it has to catch up to. The node's own commit index
- * cannot show how far it lags behind the leader, because that index never exceeds the end of the
- * node's log.
+ * A restarted node must learn from the leader which index it has to catch up to. Its own commit
+ * index cannot serve as that target, because it never exceeds the end of the node's own log.
  */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
@@ -368,8 +367,8 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 }
 
 /*
- * A read on a node with a full disk must get a response, even if so many entries are unapplied that
- * raftd would normally stop reading requests from apid.
+ * raftd normally stops reading requests from apid when too many entries are unapplied. On a node
+ * with a full disk, reads must get a response even then.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {

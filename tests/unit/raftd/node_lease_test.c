@@ -149,9 +149,9 @@ Test(node_lease, restarted_follower_honors_guarantee)
 }
 
 /*
- * Sends node 2 a late pre-vote rejection and then a vote request, both from node 3. Normally, node
- * 2's Raft core ignores vote requests while the leader's lease is valid. The rejection moves node 2
- * to a later term, in which the core no longer ignores them.
+ * Makes node 3 request node 2's vote during the leader's lease. Node 2's Raft core would normally
+ * ignore that request. To bypass this protection, node 3 first sends a late pre-vote rejection,
+ * which moves node 2 to a later term.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {

@@ -19,8 +19,8 @@ static raft_index restart_with_change(struct world *world, const uint8_t *data, 
 }
 
 /*
- * A rebuild of the state machine stops at any membership change that has no configuration record in
- * the log. Every membership change therefore needs such a record, even a change that has no effect.
+ * Every membership change needs a configuration record in the log, even a change that has no
+ * effect. Without the record, a rebuild of the state machine would stop at that change.
  */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
@@ -160,9 +160,9 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 }
 
 /*
- * When storaged rebuilds its state machine, it replays its log up to the commit index on the status
- * page. storaged can therefore have applied entries that raftd has not yet sent in APPLY_ENTRIES
- * messages.
+ * A restarted storaged can have applied entries that raftd has not yet sent in APPLY_ENTRIES
+ * messages. This happens because storaged rebuilds its state machine by replaying its own log up to
+ * the commit index on the status page.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {

@@ -65,8 +65,9 @@ Test(status_writer, leader_publishes_full_commit_index)
 }
 
 /*
- * A follower's log on disk might still end in entries that the leader has overwritten. The commit
- * index on the status page must therefore cover only entries that the follower has made durable.
+ * A follower's log on disk might still end in old entries that the leader has overwritten. The
+ * commit index on the status page must not cover those entries, so it advances only when their
+ * replacements are durable.
  */
 Test(status_writer, follower_publishes_only_locally_durable_commit)
 {
@@ -84,9 +85,9 @@ Test(status_writer, follower_publishes_only_locally_durable_commit)
 }
 
 /*
- * The status page reports a node as the sole voter only after the node has applied that membership.
- * Until then, a recently removed member might have acknowledged writes that this node has not
- * applied.
+ * The status page must not report a node as the sole voter until the node has applied the change
+ * that made it so. Before that, the node might still lack writes that the removed member
+ * acknowledged.
  */
 Test(status_writer, sole_voter_requires_applied_membership)
 {

@@ -175,8 +175,8 @@ Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
     fixture_do_put(&f, 1);
     for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
         /*
-         * The last request waits for an index that is already applied. storaged would respond to it
-         * at once, so a missing response shows that storaged has stopped reading requests.
+         * The last request waits for an index that is already applied, so storaged responds as soon
+         * as it reads the request. If no response arrives, storaged has stopped reading requests.
          */
         struct ms_wait_applied wait = {.request = i + 1,
                                        .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};

@@ -128,7 +128,10 @@ Test(listeners, single_node_starts_without_peer_port)
     listener_set_close(&other);
 }
 
-/* Returns the gauge that reports an unprotected API whose only socket is bound to `ipv4`. */
+/*
+ * Returns the value of the MS_METRIC_API_UNPROTECTED gauge for an API whose only socket is bound to
+ * `ipv4`.
+ */
 static uint64_t unprotected_gauge(uint32_t ipv4, bool authenticates)
 {
     /* The socket is bound, but never listens. */

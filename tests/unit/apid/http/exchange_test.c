@@ -52,7 +52,10 @@ static struct http_exchange *pause_reader(struct http2_client *client, size_t un
     return last_exchange;
 }
 
-/* Streams stop growing at half of the limit, so a slow reader must be closed at that point. */
+/*
+ * Streaming responses may together use half of the limit on unsent data. Once a slow reader has
+ * used up that half, it blocks the other streams and must be closed.
+ */
 Test(exchange, a_slow_reader_is_closed_once_it_blocks_other_streams)
 {
     const struct http_options options = {.body_max = 4096,

@@ -95,8 +95,9 @@ Test(http, pipelined_responses_are_in_order)
 }
 
 /*
- * The second request does not fit into the first request's buffer. That buffer must not be
- * reallocated, because apid still points into it to resend the first request's proposal.
+ * A second request arrives while the first is pending, and does not fit into the connection's input
+ * buffer. The buffer must not be reallocated, because apid still needs the first request's data in
+ * it to resend the proposal.
  */
 Test(http, read_ahead_preserves_the_pending_request)
 {

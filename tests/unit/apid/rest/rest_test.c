@@ -185,8 +185,8 @@ Test(rest, full_rocksdb_store_is_reported_as_full_disk)
 }
 
 /*
- * After storaged dies, apid keeps using its last report about free space until the next storaged
- * process sends a new report.
+ * When storaged dies, apid keeps using that process's last report about free space until the next
+ * storaged process sends a report.
  */
 Test(rest, puts_resume_when_a_new_storaged_reports_space)
 {

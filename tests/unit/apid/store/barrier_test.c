@@ -188,9 +188,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * Reads wait for the minimum applied index that storaged has reported. Once that minimum has
-     * been reached, the read barrier does not check it again. The test shows this by lowering the
-     * applied index, which never happens in production.
+     * storaged reports a minimum applied index that reads must wait for. Once that minimum has been
+     * reached, the read barrier must not check it again. To test this, lower the applied index,
+     * which never happens in production.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -202,8 +202,8 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
 }
 
 /*
- * A learner can acknowledge a write to its client before the leader has applied that write. Reads
- * on the leader must therefore wait for the commit index, even if the leader is the only voter.
+ * Even a leader that is the only voter must delay reads until it has applied the commit index. A
+ * learner can apply a write and acknowledge it to a client before the leader has applied it.
  */
 Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
 {

@@ -85,8 +85,9 @@ Test(proposals, result_may_arrive_after_a_second_copy_is_rejected)
 }
 
 /*
- * A proposal is resent and then rejected because the node was removed. The request fails at once
- * with 504, because a removed node never learns the outcome of the proposal's first copy.
+ * A proposal is resent, and the second copy is rejected because the node was removed. The first
+ * copy might have been applied, but a removed node can never find out. The request therefore fails
+ * at once with 504 (unknown outcome).
  */
 Test(proposals, removal_of_the_node_fails_the_call_immediately)
 {

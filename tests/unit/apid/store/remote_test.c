@@ -437,8 +437,8 @@ Test(remote, a_scan_may_run_until_a_longer_client_deadline)
     expect_list(&listing);
     cr_assert_gt(listing.read.deadline_ns, ms_clock_add_ms(ms_clock_now(), 3000000).ns);
     /*
-     * A second read times out at its client's deadline of 100 ms, which is also longer than the
-     * server's request timeout.
+     * Let a second read time out at its client's deadline of 100 ms. By then, the first read has
+     * outlived the server's request timeout of 50 ms.
      */
     fd = start_range("100m");
     cr_assert_not_null(strstr(fixture_receive(fd, false), "context deadline exceeded"));

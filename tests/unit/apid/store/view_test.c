@@ -222,7 +222,10 @@ static void open_store_of(struct view *view, const char *letters, uint64_t epoch
     memory_remove();
 }
 
-/* The two stores are at the same revision, as a diverged store and its repaired copy can be. */
+/*
+ * The two stores have different keys at the same revision. This can happen with a diverged store
+ * and its repaired copy.
+ */
 Test(view, counts_of_a_replaced_store_are_forgotten)
 {
     struct ms_op op = range_of("/a", "/m");

@@ -123,8 +123,8 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 
     message_count++;
     /*
-     * Compaction removes the previous values of the events at the compact revision. A watch that
-     * starts there and requests previous values is therefore told to restart one revision later.
+     * A watch that starts at the compact revision cannot get previous values, because compaction
+     * has removed them. If it requests them, it is told to restart one revision later.
      */
     cr_assert_eq(compact_revision,
                  fake.compact_revision + (tracked->from == fake.compact_revision &&
@@ -407,8 +407,9 @@ static size_t held_bytes(const struct reader *reader)
 }
 
 /*
- * The last event that matches the watches makes a message exceed the size limit. The same revision
- * has further changes to keys that they do not cover. A third watch keeps receiving new events.
+ * One revision changes key "a" many times with large values, and then changes key "b" many times.
+ * Two watches on "a" receive the revision in fragments, and their last event takes a fragment over
+ * the size limit. Meanwhile, a third watch keeps receiving new events for key "c".
  */
 Test(hub, large_revision_is_sent_in_bounded_uninterrupted_fragments)
 {

@@ -28,7 +28,10 @@ static bool has_capacity(void *ctx, size_t more_bytes)
     return true;
 }
 
-/* Encoding all copies of the event at once would keep apid from responding to the supervisor. */
+/*
+ * Each watch needs its own encoded copy of the event. Encoding all copies in one iteration would
+ * take so long that apid could not respond to the supervisor.
+ */
 Test(watch_messages, a_large_event_for_many_watches_is_sent_in_several_iterations)
 {
     static const struct watch_calls calls = {.on_events = on_events, .unsent = unsent};

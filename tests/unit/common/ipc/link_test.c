@@ -309,8 +309,8 @@ static int events_of(int epoll_fd)
 }
 
 /*
- * This test also checks ms_link_unwatch(). Closing the wakeup eventfd would not be enough to stop
- * watching it, because the other end of the link keeps the eventfd open.
+ * Also tests that ms_link_unwatch() stops watching the wakeup eventfd. Merely closing the
+ * descriptor would not do that, because the other end of the link keeps the eventfd open.
  */
 Test(link, watched_doorbell_is_edge_triggered)
 {

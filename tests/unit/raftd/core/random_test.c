@@ -322,8 +322,8 @@ static void run_again(const struct regression *runs, size_t count)
 
 /*
  * Regression test for a cluster that could not elect a leader. A membership change had removed or
- * demoted a node, and only that node knew that the change was committed. The remaining nodes needed
- * votes from nodes with longer logs.
+ * demoted a node, and only that node knew that the change was committed. The other nodes still
+ * needed its vote, but could not get it because their logs were shorter.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)
 {
@@ -336,9 +336,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 }
 
 /*
- * Regression test for a leader that stayed in an old term forever. The leader's quorum depended on
- * a member that had a higher term. That member did not campaign, because it had applied its own
- * removal and did not know that it had been added again.
+ * Regression test for a leader that stayed in an old term forever. The leader needed a certain
+ * member for its quorum, but that member had a higher term. The member never campaigned, because it
+ * had applied its own removal and did not know that it had been added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

@@ -88,8 +88,9 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 }
 
 /*
- * A node that cannot campaign and only rejects pre-votes never raises its term. Its rejections
- * therefore carry an old term, but their commit index must still be adopted.
+ * The commit index in a pre-vote rejection must be adopted even if the rejection has an old term.
+ * The sender might never reach the current term, because it cannot campaign and pre-votes do not
+ * raise its term.
  */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {

@@ -149,8 +149,8 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     cr_assert_eq(snapshot_exchange_sending(world.exchange), 0);
 
     /*
-     * The snapshot must stay open in storaged while the peer installs it, because storaged retains
-     * the log entries that follow an open snapshot.
+     * The snapshot must stay open in storaged while the peer installs it. The peer will need the
+     * log entries that follow the snapshot, and storaged retains them while the snapshot is open.
      */
     tick_ms(&world, 10000);
     cr_assert_eq(world.sent_count, 0);

@@ -435,7 +435,10 @@ static void put_long_key(struct machine *m, size_t number, uint64_t lease)
     cr_assert_eq(apply_with_seq(m, &op, ++m->seq).code, MS_RESULT_OK);
 }
 
-/* The keys exceed the memory for sorting, and every tenth key belongs to another lease. */
+/*
+ * The lease has too many keys to sort in the available memory. Every tenth key belongs to another
+ * lease.
+ */
 static void run_too_large_to_sort(struct machine *m)
 {
     static struct fixture_key last;

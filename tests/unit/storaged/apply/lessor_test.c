@@ -166,8 +166,9 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * The state machine ignores a lease checkpoint whose remaining time exceeds the TTL. A checkpoint
- * must therefore not include the extra time that a new leader grants.
+ * A new leader adds extra time to each lease, which can take the remaining time above the TTL. A
+ * checkpoint must not include that extra time, because the state machine ignores a checkpoint above
+ * the TTL.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {

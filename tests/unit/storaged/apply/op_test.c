@@ -491,11 +491,11 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
 
 /*
  * Fills a store, deletes all keys in one operation, compacts, and checks that the store is no
- * longer full. The delete must fit in the reserved space.
+ * longer full. The delete must fit in the reserved space. Returns the status of reading the
+ * delete's watch events.
  *
- * With long keys and short values, the tombstones are about as large as the keys were, so
- * compaction removes the tombstones too. Returns the status of reading the delete's watch events.
- * The status is MS_ECOMPACTED if the tombstones were removed.
+ * With long keys, the tombstones take about as much space as the keys did. Compaction must then
+ * remove the tombstones too in order to free space, and the returned status is MS_ECOMPACTED.
  */
 static int empty_full_store(size_t key_bytes)
 {

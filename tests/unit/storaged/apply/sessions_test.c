@@ -205,8 +205,9 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /*
- * Each operation acknowledges the client's results below a given sequence number. That number is
- * capped at the operation's own sequence number, so an operation cannot discard its own result.
+ * Each operation carries a sequence number below which the client's stored results can be
+ * discarded. That limit is capped at the operation's own sequence number, so an operation cannot
+ * discard its own result.
  */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {

@@ -260,7 +260,10 @@ Test(memory_state_dir, falls_back_to_the_data_directory)
     fixture_fini(&fixture);
 }
 
-/* After a move to the data directory, only a start of the whole node returns to memory. */
+/*
+ * Once the state has moved to the data directory, it stays there across storaged restarts. It
+ * returns to memory only when the whole node restarts.
+ */
 Test(memory_state_dir, a_move_to_the_data_directory_lasts_until_the_node_restarts)
 {
     struct state_dir *dir;
@@ -424,8 +427,8 @@ Test(memory_state_dir, insufficient_space_returns_enospc)
 }
 
 /*
- * An existing state is kept even if space is insufficient, because the state must stay available
- * for reads and deletes.
+ * If the memory directory is short of space but already holds the engine's files, those files are
+ * reused. The data then stays available for reads and deletes.
  */
 Test(memory_state_dir, existing_state_is_kept_when_space_is_insufficient)
 {

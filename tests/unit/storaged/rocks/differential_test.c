@@ -28,14 +28,15 @@ struct expected {
 
 /*
  * Returns RocksDB options with larger write buffers than other tests use. This test writes so much
- * that the buffers are still flushed to SST files often enough.
+ * that it still produces enough SST files.
  */
 static struct rocks_engine_options large_buffer_options(const char *dir)
 {
     struct rocks_engine_options options = rocks_test_options(dir);
 
     options.tuning.write_buffer_bytes = UINT64_C(4) << 20;
-    options.batch_bytes_max = UINT64_C(640) << 10; /* Staging is slow, so keep it rare. */
+    /* Writing a batch in parts is slow, so keep it rare. */
+    options.batch_bytes_max = UINT64_C(640) << 10;
     return options;
 }
 

@@ -92,7 +92,10 @@ Test(rocks_staging, changes_become_visible_only_with_the_commit)
     cr_assert_eq(count_keys(), 0);
 }
 
-/* Closing the engine flushes the parts, as a background flush before a crash would. */
+/*
+ * The parts of an uncommitted batch must be discarded even if they reached the disk. In production,
+ * a background flush before a crash could write them. Here, closing the engine does.
+ */
 Test(rocks_staging, uncommitted_parts_are_discarded)
 {
     (void)change_keys(KEY_COUNT, true);

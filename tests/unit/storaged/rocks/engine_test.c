@@ -337,9 +337,9 @@ Test(rocks_engine, tuning_can_change_while_open)
 }
 
 /*
- * A failed flush must increase the background_errors counter, because that is how the failure is
- * detected. Otherwise writers would wait forever for the flush, and an attempt to close the
- * database could hang without a timeout.
+ * A failed flush must increase the background_errors counter, which is the only sign of the
+ * failure. If the failure went unnoticed, writers would wait forever for the flush, and closing the
+ * database could hang.
  */
 Test(rocks_engine, a_flush_that_fails_is_counted)
 {

@@ -23,8 +23,8 @@ static int open_log(const char *path, uint64_t reserve_bytes, struct log_store *
 
 /*
  * Writes a log with one entry per batch and exits without closing it, as in a crash. Closing the
- * log would flush it to an SST file. The writer is a child process, because the threads of an open
- * database do not survive fork().
+ * log would flush it to an SST file. The writer is a child process. The parent must not open a
+ * database before it forks, because the database's threads do not survive fork().
  */
 static void leave_log(const char *path)
 {

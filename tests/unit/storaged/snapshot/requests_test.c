@@ -233,8 +233,9 @@ Test(snapshot_orders, requests_over_the_limit_are_rejected)
 }
 
 /*
- * Waits until the WAL has preallocated its spare segments. If the test filled the disk earlier,
- * preallocation would fail, and the node would start snapshots that the test did not request.
+ * Waits until the WAL has preallocated its spare segments. Call this function before filling the
+ * disk. Otherwise preallocation would fail, and the node would try to free space by taking
+ * snapshots that the test does not expect.
  */
 static void await_spare_segments(const struct node_fixture *f)
 {

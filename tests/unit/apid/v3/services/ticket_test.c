@@ -208,7 +208,7 @@ Test(ticket, a_write_during_a_quarantine_is_withdrawn_after_the_repair)
     }
     set_halt(MS_OUTAGE_CORRUPT);
     cr_assert_eq(fixture.apid.store->deadlines.count, 1, "only the ticket's write may be pending");
-    apply_write(id, 5); /* According to the diverged state, the key must stay. */
+    apply_write(id, 5); /* This result, from the diverged state, says to keep the key. */
     set_halt(MS_OUTAGE_NONE);
     cr_assert_eq(fixture.apid.v3.abandoned_count, 1);
     cr_assert_eq(next_proposal(0).seq, id.seq);
