@@ -263,9 +263,10 @@ static void receive(struct watchers *watchers, struct watcher *watcher)
         return;
     }
     watcher->text_bytes += (size_t)got;
-    check_that(watcher->text_bytes < TEXT_BYTES - 1, "watch message exceeds the buffer");
     watcher->text[watcher->text_bytes] = '\0';
     parse_received(watchers, watcher);
+    /* Only an incomplete message remains in the buffer now. */
+    check_that(watcher->text_bytes < TEXT_BYTES - 1, "watch message exceeds the buffer");
 }
 
 /* ---- sending requests ---- */
