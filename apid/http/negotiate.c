@@ -88,6 +88,11 @@ void http_negotiate(struct http_connection *connection)
     connection->socket->data = connection;
     connection->is_negotiating = true;
     if (connection->tls != NULL) {
+        struct sockaddr_storage address;
+
+        /* Make libh2o cache the address for the log. It is unavailable once the client has reset.
+         */
+        (void)h2o_socket_getpeername(connection->socket, (struct sockaddr *)&address);
         h2o_socket_ssl_handshake(connection->socket, connection->tls, NULL, on_handshake);
     } else {
         h2o_socket_read_start(connection->socket, on_first_bytes);
