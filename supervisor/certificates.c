@@ -136,8 +136,10 @@ static void finish_load(struct certificates *certificates, struct certificates_l
 static void run_poll(uv_work_t *work)
 {
     struct certificates_poll *poll = MS_CONTAINER_OF(work, struct certificates_poll, work);
-    const uint64_t previous = poll->fingerprint;
+    uint64_t previous;
 
+    ms_tsan_acquire(&poll->handoff);
+    previous = poll->fingerprint;
     poll->fingerprint = ms_tls_files_fingerprint(&poll->settings);
     poll->has_loaded = poll->may_load && poll->fingerprint == previous;
     if (poll->has_loaded) {
@@ -148,6 +150,7 @@ static void run_poll(uv_work_t *work)
          */
         OPENSSL_thread_stop();
     }
+    ms_tsan_release(&poll->handoff);
 }
 
 static void on_poll_done(uv_work_t *work, int status)
@@ -156,6 +159,7 @@ static void on_poll_done(uv_work_t *work, int status)
     struct certificates_poll *poll = &certificates->poll;
 
     (void)status; /* `status` is unused, because this libuv work request is never canceled. */
+    ms_tsan_acquire(&poll->handoff);
     certificates->is_polling = false;
     if (!poll->has_loaded) {
         return;
@@ -191,6 +195,7 @@ static void on_timer(uv_timer_t *timer)
         poll->fingerprint != certificates->tried_fingerprint ||
         (certificates->retry_at.ns != 0 && ms_clock_now().ns >= certificates->retry_at.ns);
     certificates->is_polling = true;
+    ms_tsan_release(&poll->handoff);
     /* uv_queue_work() fails only if its callback is NULL. */
     (void)uv_queue_work(timer->loop, &poll->work, run_poll, on_poll_done);
 }

@@ -14,6 +14,7 @@
 #include "common/err.h"
 #include "common/ipc/metrics.h"
 #include "common/tls/context.h"
+#include "common/tsan_annotations.h"
 #include "supervisor/worker/table.h"
 
 /* The result of reading and parsing the TLS files. */
@@ -30,6 +31,7 @@ struct certificates_load {
  */
 struct certificates_poll {
     uv_work_t work;
+    struct ms_tsan_sync handoff;
     struct ms_tls_settings settings;
     uint64_t generation;  /* Value of certificates.generation when the check started. */
     uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */

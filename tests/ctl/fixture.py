@@ -14,6 +14,7 @@ import unittest
 
 CTL, NODE = os.environ["MS_CTL"], os.environ["MS_BINARY"]
 TIMEOUT_S = 60
+LIVENESS_DEADLINE = "20s" if os.environ.get("SAN") else "2s"  # a sanitizer slows the workers down
 FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = range(1, 9)
 DEAD_URL = "http://127.0.0.1:1"
 
@@ -88,7 +89,8 @@ class Case(unittest.TestCase):
         for number, port in enumerate(ports[:size], 1):
             node = self.start_server(NODE, f"--id={number}", f"--port={port}", f"--cluster={peers}",
                                      f"--data-dir={directory}", f"--memory-dir={directory}", "--memory-limit=512M",
-                                     "--heartbeat-interval=20", "--election-timeout=200", *options)
+                                     "--heartbeat-interval=20", "--election-timeout=200",
+                                     f"--liveness-deadline={LIVENESS_DEADLINE}", *options)
             node.url, node.socket = f"127.0.0.1:{port}", f"{directory}/{number}/admin.sock"
             nodes.append(node)
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)

@@ -33,6 +33,19 @@ static int kill_worker(size_t leader, const char *name)
     return after_ms;
 }
 
+/* Asserts that the median recovery from a worker's death is shorter than an election timeout. */
+static void check_worker_recovery(const char *label, int times_ms[static WORKER_ROUNDS])
+{
+    const int median_ms = print_times(label, times_ms, WORKER_ROUNDS);
+
+    if (node_is_sanitized()) {
+        (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
+        (void)fflush(stdout);
+        return;
+    }
+    cr_assert_lt(median_ms, ELECTION_TIMEOUT_MS);
+}
+
 static size_t count_failed(struct ms_instant since)
 {
     size_t failed = 0;
@@ -58,9 +71,7 @@ Test(failover, killing_the_leaders_raftd_causes_only_a_brief_pause)
         kept += cluster_state_wait_leader(&cluster) == leader;
     }
     (void)printf("the node regained leadership %u times out of %d\n", kept, WORKER_ROUNDS);
-    cr_assert_lt(
-        print_times("PUT at the leader after kill -9 of its raftd", times_ms, WORKER_ROUNDS),
-        ELECTION_TIMEOUT_MS);
+    check_worker_recovery("PUT at the leader after kill -9 of its raftd", times_ms);
     cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }
@@ -80,9 +91,7 @@ Test(failover, leader_keeps_leadership_when_storaged_is_killed)
         cr_assert_eq(cluster_state_leader(&cluster, i), leader);
         cr_assert_eq(admin_status_number(&cluster.nodes[i].node, "term"), term);
     }
-    cr_assert_lt(
-        print_times("PUT at the leader after kill -9 of its storaged", times_ms, WORKER_ROUNDS),
-        ELECTION_TIMEOUT_MS);
+    check_worker_recovery("PUT at the leader after kill -9 of its storaged", times_ms);
     cr_assert_eq(count_failed(since), 0, "no client's request may fail");
     cluster_end();
 }

@@ -47,6 +47,7 @@ static char key_path[FILES_PATH_BYTES]; /* Cluster key file, or "" for none. */
 static bool short_log;
 /* --max-request-bytes per node, or NULL for the default. */
 static const char *request_limits[PEERS + 1];
+static const char *const *environment; /* Additional environment variables of all nodes, or NULL. */
 
 /* Reports a failure in support code as a Criterion failure. */
 static inline void fail(const char *text)
@@ -105,7 +106,7 @@ static inline const char *peer_urls(unsigned first, ...)
 static inline void spawn(unsigned i, const char *urls, bool join)
 {
     const char *arguments[16] = {"--id", peers[i].id, "--cluster", urls};
-    const struct node_launch launch = {.arguments = arguments};
+    const struct node_launch launch = {.arguments = arguments, .environment = environment};
     size_t count = 4;
 
     if (join) {

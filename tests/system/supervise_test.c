@@ -357,7 +357,8 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
         /* Run a backup, so that the supervisor starts its threads. */
         (void)snprintf(line, sizeof(line), "backup %s/backup-%d", node.dir, round);
         admin_command(&node, line, text, sizeof(text));
-        while (poll(&end, 1, 0) == 0) {
+        /* A sanitizer handles signals so slowly that an unpaced flood starves the process. */
+        while (poll(&end, 1, node_is_sanitized() ? 1 : 0) == 0) {
             cr_assert_eq(kill(node.pid, SIGTERM), 0);
         }
         cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0, "round %d", round);
