@@ -289,8 +289,12 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
 
     memset(value, 'v', sizeof(value) - 1);
     request_limits[1] = "8388608";
-    /* The supervisor must not replace the storaged that this test suspends. */
-    environment = (const char *const[]){"METASTORE_LIVENESS_DEADLINE=10m", NULL};
+    /*
+     * The supervisor must not replace the storaged that this test suspends, and a slow write of the
+     * large value must not move the leadership.
+     */
+    environment = (const char *const[]){"METASTORE_LIVENESS_DEADLINE=10m",
+                                        "METASTORE_ELECTION_TIMEOUT=5s", NULL};
     start_three();
     put(1, "/k", "v");
     wait_caught_up(2, leader_at(1));
