@@ -11,14 +11,15 @@
 #include <unistd.h>
 
 /*
- * Shows progress with standard error redirected to `fd`. Returns the output, which is read from the
- * descriptor `other`.
+ * Shows progress with standard error redirected to `fd`, and closes `fd`. Returns the output, which
+ * is read from the descriptor `other`.
  */
 static const char *show_to(int fd, int other)
 {
     static char text[4096];
     struct progress progress;
     int before = dup(STDERR_FILENO);
+    size_t used = 0;
     ssize_t len;
 
     cr_assert_eq(dup2(fd, STDERR_FILENO), STDERR_FILENO);
@@ -33,8 +34,12 @@ static const char *show_to(int fd, int other)
     progress_end(&progress);
     cr_assert_eq(dup2(before, STDERR_FILENO), STDERR_FILENO);
     (void)close(before);
-    len = read(other, text, sizeof(text) - 1);
-    text[len > 0 ? len : 0] = '\0';
+    (void)close(fd);
+    /* A terminal may deliver the output in several parts, so read until the end. */
+    while ((len = read(other, text + used, sizeof(text) - 1 - used)) > 0) {
+        used += (size_t)len;
+    }
+    text[used] = '\0';
     return text;
 }
 
@@ -50,7 +55,6 @@ Test(progress, is_one_line_on_a_terminal)
     text = show_to(terminal, master);
     cr_assert_str_eq(text, "\rwriting,  25 % of 4.0 MB, 0 MB/s\033[K\rwaiting, 2 s\033[K\r\033[K",
                      "%s", text);
-    (void)close(terminal);
     (void)close(master);
 }
 
@@ -61,5 +65,4 @@ Test(progress, prints_nothing_without_a_terminal)
     cr_assert_eq(pipe2(fds, O_CLOEXEC | O_NONBLOCK), 0);
     cr_assert_str_eq(show_to(fds[1], fds[0]), "");
     (void)close(fds[0]);
-    (void)close(fds[1]);
 }
