@@ -26,8 +26,8 @@ static FILE *open_in(const char *directory, const char *name)
 }
 
 /*
- * Reads a limit from the cgroup file `name`: the number after `prefix` at the start of a line. If
- * that limit is lower than *limit_bytes, stores it in *limit_bytes.
+ * Lowers *limit_bytes to the limit in the cgroup file `name`, if that limit is lower. The limit is
+ * the number that follows `prefix` at the start of a line.
  */
 static void lower_to(const char *directory, const char *name, const char *prefix,
                      uint64_t *limit_bytes)
@@ -101,8 +101,9 @@ static char *next_field(char **rest, const char *separators)
 }
 
 /*
- * Lowers *limit_bytes to the memory limits under the cgroup mount that one mountinfo line
- * describes. The line has the form "ID PARENT DEVICE ROOT MOUNT-POINT ... - TYPE SOURCE OPTIONS".
+ * Handles one line of mountinfo. If the line describes a cgroup mount, lowers *limit_bytes to the
+ * lowest memory limit of `group` and its ancestors. The line has the form "ID PARENT DEVICE ROOT
+ * MOUNT-POINT ... - TYPE SOURCE OPTIONS".
  */
 static void lower_to_mount(char *line, bool is_v2, const char *group, uint64_t *limit_bytes)
 {

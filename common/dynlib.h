@@ -1,9 +1,9 @@
 /*
- * Loads shared libraries at run time with dlopen().
+ * Loads shared libraries at run time with dlopen(), so that each process loads only the large
+ * libraries that it uses.
  *
- * All workers run the same executable. Linking a large library into that executable would slow down
- * every worker restart while clients wait. Such libraries are therefore loaded only by the
- * processes that use them.
+ * All workers run the same executable. If a large library were linked into it, every worker would
+ * take longer to restart, and clients would wait longer.
  */
 #ifndef METASTORE_COMMON_DYNLIB_H
 #define METASTORE_COMMON_DYNLIB_H

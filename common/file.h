@@ -13,8 +13,8 @@
  * Opens a regular file like openat(), adding O_CLOEXEC. flags must not include O_CREAT. Returns the
  * descriptor, or -1 with errno set.
  *
- * A directory fails with EISDIR. A FIFO, socket or device fails with EISNAM ("Is a named type
- * file"), because opening such a file could block forever.
+ * A FIFO, socket or device could block forever, so it is rejected with EISNAM ("Is a named type
+ * file"). A directory is rejected with EISDIR.
  */
 int ms_file_open(int dir_fd, const char *name, int flags);
 

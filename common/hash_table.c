@@ -1,8 +1,8 @@
 /*
- * A chained hash table that uses linear hashing. The table grows by splitting one bucket in two at
- * a time. Splitting every bucket once is called a round, and doubles the table. Buckets below the
- * index table->split have already been split in the current round. They use one more bit of the
- * hash than the unsplit buckets.
+ * A chained hash table that uses linear hashing: it grows by splitting one bucket at a time. The
+ * buckets are split in order, and table->split is the next bucket to split. Buckets that have been
+ * split use one more bit of the hash than the others. When all buckets have been split, the table
+ * has doubled, and splitting starts again at bucket 0.
  */
 #include "common/hash_table.h"
 

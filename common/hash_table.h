@@ -61,9 +61,9 @@ void ms_hash_table_fini(struct ms_hash_table *table);
 
 /*
  * Allocates buckets for `count` nodes in a newly initialized table. Returns MS_ENOMEM on failure.
- * After a successful call, insertions allocate no memory while the table holds at most `count`
- * nodes. Insertions never fail, even beyond `count`. Both guarantees last until
- * ms_hash_table_fini().
+ *
+ * After a successful call, no insertion fails until ms_hash_table_fini(), even if the table grows
+ * beyond `count` nodes. Up to `count` nodes, insertions also allocate no memory.
  */
 int ms_hash_table_reserve(struct ms_hash_table *table, size_t count);
 

@@ -1,10 +1,10 @@
 /*
- * Updates the first line of a data directory's identity file, "format = N". This line is the only
- * part of the file that storaged changes.
+ * Updates the first line of a data directory's identity file, "format = N". storaged changes no
+ * other part of the file, which supervisor/datadir/datadir.h describes.
  *
  * N is the cluster version (common/version.h) that a build must support to open the directory.
- * Every build checks this line before it starts its workers, even a build that predates cluster
- * versions. supervisor/datadir/datadir.h describes the rest of the file.
+ * Every build checks N before it starts its workers. This includes old builds that know nothing
+ * about cluster versions.
  *
  * A process must hold an exclusive flock() on the directory while it changes the file.
  */
@@ -19,12 +19,12 @@
 #define MS_IDENTITY_FILE_NAME "identity"
 
 /*
- * Durably records that the data directory node_dir requires cluster_version. This build must
- * support that version. Any thread can call this function.
+ * Durably records in the identity file that the data directory node_dir requires cluster_version.
+ * This build must support that version. The function is thread-safe, and works even on a full disk,
+ * because it overwrites the version in place.
  *
- * Writes nothing if the directory already requires that version or a later one, or if it has no
- * identity file. The number is overwritten in place, so the write succeeds even on a full disk.
- * Returns MS_ECORRUPT if the file's first line is invalid, or MS_EIO.
+ * Does nothing if there is no identity file, or if the recorded version is already high enough.
+ * Returns MS_ECORRUPT if the file's first line is invalid, or MS_EIO on an I/O error.
  */
 int ms_identity_file_require_version(const char *node_dir, uint32_t cluster_version,
                                      struct ms_err *err);

@@ -272,11 +272,11 @@ static void put_line_suffix(struct line *line)
 }
 
 /*
- * Returns true if standard error can accept a write without blocking. If another process fills the
- * pipe after this check, the write can still block briefly.
+ * Returns true if standard error can accept a write without blocking. The write can still block
+ * briefly if another process fills the pipe after this check.
  *
- * O_NONBLOCK is not used, because it would affect every process that shares standard error,
- * including the user's shell.
+ * Setting O_NONBLOCK is not an option, because the flag would affect every process that shares
+ * standard error, including the user's shell.
  */
 static bool stderr_is_writable(void)
 {

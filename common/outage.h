@@ -1,12 +1,12 @@
 /*
- * An outage is a reason why a member knows that it cannot serve current data.
+ * An outage is a state in which a member knows that it cannot serve current data.
  *
  * apid determines the current outage (apid/store/outage.h). It reports the outage to clients, in
  * /readyz, in log messages and in the metric metastore_outage. The status command reads that
  * metric.
  *
- * Only storaged can detect some outages. These are called halts, and storaged passes them to apid
- * in api_links.halt.
+ * Some outages, called halts, are detected by storaged. It reports them to apid in the `halt` field
+ * of STORE_SPACE.
  */
 #ifndef METASTORE_COMMON_OUTAGE_H
 #define METASTORE_COMMON_OUTAGE_H

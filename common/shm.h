@@ -21,8 +21,8 @@ int ms_shm_create(const char *name, size_t size_bytes, const void *header, size_
 /*
  * Maps the whole memfd. The caller keeps fd and must munmap() the mapping with size_bytes.
  *
- * Returns MS_ECORRUPT if the memfd's size differs from size_bytes or is not sealed against changes.
- * An access beyond the end of the memfd would crash the process.
+ * Returns MS_ECORRUPT unless the memfd has exactly size_bytes and is sealed against resizing. If
+ * the memfd were smaller or could shrink, an access beyond its end would crash the process.
  */
 int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err);
 

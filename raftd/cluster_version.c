@@ -32,7 +32,8 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied)
 
 /*
  * Returns true if there is no leader, or if the leader has been known for less than an election
- * timeout. In both cases, a leader might not have had time to raise the cluster version yet.
+ * timeout. The cluster version might then be about to rise, because a new leader needs some time to
+ * raise it.
  */
 static bool leader_is_new(const struct cluster_version *version, struct ms_instant now)
 {

@@ -3,12 +3,12 @@
  * out of the Raft log.
  *
  * A member that is ready for a later version reports its highest allowed version to the leader on
- * every tick. The leader proposes the highest version that all members allow, including learners. A
- * report expires after an election timeout. The version is therefore not raised while a member is
- * down or has been rolled back to an older build.
+ * every tick. The leader proposes the highest version that all members allow, including learners.
+ * Reports expire after an election timeout, so a member that is down or back on an older build
+ * prevents the raise.
  *
- * Each node checks the commands of its own workers against the version that it has applied. The
- * version never decreases, so the leader does not need to check forwarded commands again.
+ * Each node checks its own workers' commands against the cluster version that it has applied. The
+ * version never decreases, so a command that passed this check needs no second check on the leader.
  */
 #ifndef METASTORE_RAFTD_CLUSTER_VERSION_H
 #define METASTORE_RAFTD_CLUSTER_VERSION_H

@@ -9,9 +9,8 @@
 #include "common/log.h"
 
 /*
- * Number of bytes of put commands that a follower still accepts after it becomes low on disk space.
- * A delete that would free space might follow those puts in the log, and the follower cannot
- * receive the delete without them.
+ * Bytes of put commands that a follower still accepts once it is low on disk space. Entries arrive
+ * in log order, so the follower must accept some puts to reach a later delete that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -50,8 +49,8 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if no quorum can be formed without a voter whose disk space is at `level` or worse.
- * Only connected voters count toward the quorum. Returns false if no voter has that little space.
+ * Returns true if some voters have a disk space level of `level` or worse, and the other connected
+ * voters are too few to form a quorum.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -79,8 +78,8 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the best disk space level that a whole quorum has: every member of some quorum is at this
- * level or better. This node must be the leader.
+ * Returns the best disk space level at which enough members remain to form a quorum. This node must
+ * be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -1,14 +1,14 @@
 /*
  * Disk pressure: decides whether the local node and a quorum have enough disk space for a command.
  *
- * A follower that is low on disk space stops accepting entries and falls behind, provided that the
- * other voters form a quorum. If they do not, the leader rejects commands that grow the store.
- * Otherwise the follower's disk would fill up, and not even a delete could be committed.
+ * If a follower is low on disk space and the other voters form a quorum, the follower stops
+ * accepting entries and falls behind. If the quorum needs that follower, the leader instead rejects
+ * commands that grow the store. This keeps the follower's disk from filling up, which would block
+ * even deletes.
  *
- * In a write stall, storaged pauses writes while it frees disk space by itself. Reads, deletes and
- * lease renewals continue. raftd does not buffer the other writes: the apids resend their proposals
- * later, and the leader resends its entries. No log write is left pending, so the check for a
- * stalled disk is not triggered.
+ * A write stall is a period in which storaged pauses writes to free disk space. Reads, deletes and
+ * lease renewals continue. raftd drops the other writes, and the apids or the leader resend them
+ * later. Since no log write is left waiting, a write stall is not mistaken for a stalled disk.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -38,8 +38,8 @@ struct disk_pressure {
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * The best disk space level that a whole quorum has: every member of some quorum is at this
-     * level or better. Always MS_LOG_SPACE_OK unless this node is the leader.
+     * The best disk space level at which enough members remain to form a quorum. Always
+     * MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
@@ -79,9 +79,9 @@ bool disk_pressure_write_stalled(const struct disk_pressure *disk, const uint8_t
                                  size_t len_bytes);
 
 /*
- * Returns true if this follower must drop the MsgApp because disk space is low or storaged has
- * paused writes (a write stall). The follower then falls behind, but keeps enough space to install
- * a snapshot later.
+ * Returns true if this follower must drop the MsgApp, because disk space is low or storaged has
+ * paused writes. The follower falls behind as a result, but keeps enough space to install a
+ * snapshot later.
  */
 bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *raft,
                                 const struct membership *membership,

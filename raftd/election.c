@@ -89,15 +89,15 @@ static uint64_t campaign_rank(const struct election *election, const struct ms_c
 }
 
 /*
- * Schedules an early campaign when connections to the leader fail with "connection refused", so
- * that the cluster does not wait for the election timeout. The voters campaign one after another to
- * avoid a split vote.
+ * Schedules an early campaign when nothing is listening at the leader's address, so that the
+ * cluster does not wait for the election timeout. The voters campaign one after another to avoid a
+ * split vote.
  *
- * The leader might be alive behind a firewall that rejected the connection. The campaign is then
- * harmless, because the other voters reject the pre-vote.
+ * A firewall can make a live leader look down. The campaign is then harmless, because the other
+ * voters reject the pre-vote.
  *
- * With lease reads, no early campaign is scheduled. The leader lease relies on followers waiting
- * for the full election timeout.
+ * Does nothing if lease reads are enabled, because the leader lease relies on followers waiting for
+ * the full election timeout.
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now)
@@ -119,9 +119,9 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
  * Returns true if this node should campaign now, without waiting for the election timeout. That
  * applies to a sole voter, and to a node whose scheduled early campaign is due.
  *
- * Even a sole voter waits until any leader lease has expired, because a recently removed leader
- * might still hold one. The node also waits until all committed configuration changes are applied,
- * because the core would not start an election before then.
+ * In both cases, the node first waits for any leader lease to expire. Even a sole voter waits,
+ * because a recently removed leader might hold the lease. The node also waits until all committed
+ * configuration changes are applied, as the core requires.
  */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now)

@@ -1,7 +1,7 @@
 /*
- * The checks for a silent leader and a stalled quorum measure time in ticks, not with the clock. If
- * this process is suspended, it receives no messages while the clock keeps running, so the other
- * members would appear to have failed. Ticks stop together with the process.
+ * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock,
+ * because ticks stop while this process is suspended. By the clock, the other members would seem to
+ * have been silent for that whole time.
  */
 #include "raftd/health.h"
 
@@ -17,9 +17,9 @@
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Number of election timeouts for which the commit index must stand still before the quorum is
- * reported as stalled. If only the leader's disk is stalled, the leader transfers leadership within
- * this time, so the quorum is not blamed.
+ * Number of election timeouts without a commit before the quorum is reported as stalled. This gives
+ * a leader whose own disk is stalled enough time to transfer leadership, which avoids a false
+ * report.
  */
 #define COMMIT_TIMEOUTS 3u
 
@@ -86,10 +86,9 @@ static bool awaits_majority(const struct health *health)
 }
 
 /*
- * Detects that a quorum of voters has stopped writing entries to disk. Voters with stalled disks
- * still respond to heartbeats, so the leader keeps its leadership even though no entry is
- * committed. Heavy load does not trigger this check, because the commit index still advances under
- * load.
+ * Detects that too few voters are writing to disk to commit entries. The core does not notice this,
+ * because voters with stalled disks still respond to heartbeats. The check looks for a commit index
+ * that stands still, so heavy load does not trigger it.
  */
 static void check_commit(struct health *health)
 {
@@ -148,12 +147,12 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 }
 
 /*
- * Returns true if the leader of `term` lacks entries that are committed on this node.
+ * Returns true if the leader of `term` lacks entries that are committed on this node. This can
+ * happen if the cluster was bootstrapped a second time. The second cluster reuses the same term
+ * numbers, so comparing terms would not reveal the problem.
  *
- * When this node learns of a leader, it records its own commit index. A valid leader has all
- * committed entries, so it never returns a read index below the recorded index. A lower read index
- * can come from a cluster that was bootstrapped a second time. Comparing terms would not detect
- * that case, because the second cluster reuses the same term numbers.
+ * Instead, this node records its commit index when it learns of a leader. A leader that has all
+ * committed entries never returns a read index below the recorded index.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {

@@ -16,8 +16,8 @@ void history_holds_init(struct history_holds *holds, node_id self,
     *holds = (struct history_holds){
         .self = self, .network = network, .metrics = metrics, .sent_revision = UINT64_MAX};
     /*
-     * The previous raftd process stored the oldest revision that the peers need in the metrics
-     * page. Use that revision until the peers have had time to report again.
+     * After a raftd restart, the metrics page still holds the oldest revision that the peers need.
+     * Use that revision until the peers have had time to report again.
      */
     holds->peers[0] =
         (struct peer_hold){.revision = ms_metrics_own_history_hold(metrics),

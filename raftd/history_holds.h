@@ -2,12 +2,13 @@
  * History holds: keep automatic history compaction from removing revisions that readers on any
  * member still need. A hold is the oldest revision that a reader needs.
  *
- * The local apids publish their holds in the shared metrics page, and this module reports the
- * lowest one to the other members. In the other direction, it writes the lowest hold that any peer
- * reported to the same page, where storaged reads it.
+ * This module reads the holds of the local apids from the shared metrics page, and reports the
+ * lowest one to all other members. Any member that becomes leader therefore already has the
+ * reports. The module also writes the lowest hold of all peers to the metrics page, where storaged
+ * reads it.
  *
- * Reports go to every member, so that a new leader already has them. A report expires unless it is
- * repeated, so a member that is down or partitioned cannot block compaction.
+ * A report expires unless it is repeated, so a member that is down or partitioned cannot block
+ * compaction.
  */
 #ifndef METASTORE_RAFTD_HISTORY_HOLDS_H
 #define METASTORE_RAFTD_HISTORY_HOLDS_H
@@ -55,8 +56,8 @@ void history_holds_init(struct history_holds *holds, node_id self,
  * Expires old reports from peers, and tells the members in `conf` the oldest revision that this
  * node's readers need. Call this function on every tick.
  *
- * Set is_stalled if the node cannot store new entries. Its readers then cannot advance and would
- * block compaction indefinitely, so the node reports that it needs no old revision.
+ * Set is_stalled if the node cannot store new entries. The node then reports that it needs no old
+ * revision, because its readers cannot advance and would block compaction indefinitely.
  */
 void history_holds_tick(struct history_holds *holds, const struct ms_conf_state *conf,
                         bool is_stalled, struct ms_instant now);

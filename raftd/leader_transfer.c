@@ -166,8 +166,8 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 {
     if (transfer->removal_term == transfer->basic->term) {
         /*
-         * Try to transfer leadership only once per term, because there might be no member that can
-         * take over.
+         * A transfer was already started in this term. Do not start another, because there might be
+         * no member that can take over and the removal would then never proceed.
          */
         return transfer->basic->lead_transferee != 0;
     }
@@ -220,9 +220,8 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
         /*
-         * This node's state has diverged, so give up leadership. Do not forbid future campaigns,
-         * though. If no other reachable voter has the complete log, only this node can win an
-         * election.
+         * Give up leadership, because this node's state has diverged. The node is still allowed to
+         * campaign later, because it might be the only reachable voter with the complete log.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
@@ -234,8 +233,8 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * The member service started this leadership transfer, so only resend its MsgTimeoutNow. If
-         * memory is exhausted, the next tick tries again.
+         * This transfer was requested through the member service, which chose the target. Just
+         * resend MsgTimeoutNow. If memory is exhausted, the next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

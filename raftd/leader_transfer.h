@@ -2,16 +2,15 @@
  * Leadership transfer: decides when a leader gives up leadership, and to whom (Raft thesis 3.10).
  *
  * A leader transfers leadership when it shuts down gracefully, is removed from the cluster, runs
- * out of disk space, or has had a stalled disk for an election timeout. In the last case, the
- * leader cannot acknowledge writes, but its heartbeats would keep the others from electing a new
- * leader.
+ * out of disk space, or has had a stalled disk for an election timeout. A leader with a stalled
+ * disk would not be replaced otherwise, because it still sends heartbeats.
  *
  * The leader asks the most up-to-date voter to campaign immediately. The request might be lost, or
  * the voter might first have to apply a membership change. The leader therefore repeats the
  * request, and then tries other voters.
  *
- * If the transfer has not finished after half an election timeout, the leader steps down. The
- * exception is a leader with a full disk, which stays leader so that it can serve reads.
+ * If the transfer has not finished after half an election timeout, the leader steps down. Only a
+ * leader with a full disk stays, so that it can serve reads.
  */
 #ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
@@ -90,9 +89,8 @@ void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raf
 bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
- * Returns true if the cluster is expected to keep this leader even though its disk is full. That is
- * the case if a recent attempt to transfer leadership found no member with more space. Retrying a
- * rejected proposal is then pointless.
+ * Returns true if this leader's disk is full and a recent transfer attempt found no member with
+ * more space. The leader is then unlikely to change, so retrying a rejected proposal is pointless.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

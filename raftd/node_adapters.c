@@ -38,8 +38,8 @@ static bool is_established(void *ctx)
     struct raft_basic_status basic;
 
     /*
-     * Check that the recorded leader belongs to the current term. After an election, lead_since
-     * still describes the previous leader until the node processes the core's next Ready.
+     * Compare the terms too, because right after an election lead_since still refers to the
+     * previous leader. It is updated when the node processes the core's next Ready.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&
@@ -95,7 +95,7 @@ static int propose_change(void *ctx, const struct raft_conf_change *change)
     if (removes_own_vote(node, change) &&
         leader_transfer_before_removal(&node->transfer, node->raft, node->now)) {
         /*
-         * This change would remove or demote the leader itself, so a leadership transfer is running
+         * This change would remove or demote the leader, so the leader is transferring leadership
          * first. Drop the proposal. The request is retried with the next leader.
          */
         return MS_EDROPPED;

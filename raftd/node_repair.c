@@ -2,11 +2,11 @@
  * Fetches a snapshot for a member whose state has diverged (storaged/recovery/quarantine.h).
  *
  * The member sends the leader a request that holds the lowest acceptable snapshot index, as 8
- * little-endian bytes. The leader responds with an ordinary snapshot transfer.
+ * little-endian bytes. The leader responds with an ordinary snapshot transfer, and the member's
+ * storaged rebuilds its state from the received file.
  *
- * The member's Raft core usually ignores the MsgSnap, because its log already contains the entries
- * that the snapshot covers. The repair does not depend on the core: storaged keeps the received
- * snapshot file and rebuilds its state from that file.
+ * The member's Raft core plays no part in the repair. It usually ignores the MsgSnap, because its
+ * log already contains the entries that the snapshot covers.
  */
 #include <string.h>
 
@@ -91,8 +91,8 @@ int raftd_node_handle_repair_request(struct raftd_node *node, node_id from, cons
         index = node->log_first_index - 1;
     }
     /*
-     * Send the snapshot if storaged has one open. Otherwise send nothing; the requesting member
-     * will ask again. storaged opens no snapshot while this node's own state might have diverged.
+     * Send the snapshot if storaged has one open. If not, the requesting member asks again later.
+     * storaged opens no snapshot while its own state might have diverged.
      */
     if (snapshot_exchange_newest(node->snapshots, index + 1, &message.snapshot) == MS_OK) {
         message.term = basic.term;

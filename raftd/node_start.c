@@ -93,8 +93,8 @@ static int check_consistency(struct raftd_node *node)
     raft_index applied = node->apply.applied;
 
     /*
-     * The log must continue where the state machine ends. A pending snapshot cannot explain a gap,
-     * because storaged installs such a snapshot before it reports its state.
+     * The log must continue where the state machine ends. storaged installs any pending snapshot
+     * before it reports its state, so a gap here means corruption.
      */
     if (applied > state->last_index || applied + 1 < state->first_index) {
         return raftd_node_fail(
@@ -119,10 +119,9 @@ static int check_consistency(struct raftd_node *node)
 }
 
 /*
- * Returns the highest index known to be committed. This is the maximum of the commit index stored
- * in the log, the applied index, and the commit index that the previous raftd process left on the
- * status page. The value in the log alone can be stale, because the log is not synced when only the
- * commit index changes.
+ * Returns the highest index known to be committed. The commit index stored in the log can be stale,
+ * because changing it does not trigger an fsync. This function therefore also considers the applied
+ * index, and the commit index that the previous raftd process left on the status page.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {
@@ -149,9 +148,9 @@ static bool was_removed(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the node is allowed to run with this data directory. The node must be a member or
- * must still be joining. As an exception, a raftd that restarted after the node's removal is
- * allowed to run, so that it can finish the graceful shutdown.
+ * Returns true if the node is allowed to run with this data directory, which normally means that it
+ * is a member or is still joining. A removed node is allowed to run only if raftd is being
+ * restarted, so that it can finish its graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -192,10 +191,9 @@ static void resume(struct raftd_node *node)
                                                   .commit = known_commit(node)};
     if (node->initial_hard.term < state->last_term) {
         /*
-         * The last entry has a higher term than the hard state. The power must have failed after a
-         * leader's entries were written but before the new hard state was. Adopt the entry's term.
-         * This node cannot have voted in that term, because its vote would have been written before
-         * the entries.
+         * The last entry has a higher term than the hard state, so the power failed between writing
+         * the entries and writing the hard state. Adopt the entry's term. This node has not voted
+         * in that term, because a vote would have been written before the entries.
          */
         node->initial_hard.term = state->last_term;
         node->initial_hard.vote = 0;

@@ -2,23 +2,19 @@
  * Leader lease: the period in which the leader can serve linearizable reads without contacting a
  * quorum, because no other node can be elected.
  *
- * The leader renews the lease by sending ReadIndex requests. Each voter's heartbeat response
- * carries a lease guarantee, which is the time for which that voter will not vote for another node
- * (Raft thesis 6.4.1). The guarantee is the voter's election timeout minus one tick, or zero if the
- * voter does not use lease reads.
+ * The leader renews the lease by sending ReadIndex requests. In its heartbeat response, each voter
+ * guarantees not to vote for another node for some time (Raft thesis 6.4.1). The guarantee lasts
+ * for the voter's election timeout minus one tick, or is zero if the voter does not use lease
+ * reads.
  *
- * The lease is 10% shorter than the shortest guarantee, so the lease is safe even if a voter's
- * clock runs 10% faster than the leader's. NTP never changes a clock's rate by nearly that much.
- * The lease starts when the request is sent, so network delay only increases the safety margin.
+ * The lease is 10% shorter than the shortest guarantee. It is thus safe even if a voter's clock
+ * runs 10% fast, which is far more than NTP ever causes. The lease starts when the request is sent,
+ * so network delay only adds to the margin.
  *
- * The guarantee depends on three rules that are enforced elsewhere:
- *   - A voter that restarts with the same options honors any guarantee that it may have given
- *     before the restart (election.c).
- *   - A voter that forgets its leader still honors its guarantee (election.c).
- *   - A leader that sends MsgTimeoutNow has no lease for the rest of the term.
- *
- * A leadership transfer is the one case in which voters may vote despite their guarantee. The
- * leader therefore revokes its lease as soon as a transfer starts.
+ * A voter honors its guarantee even if it forgets its leader or restarts with the same options
+ * (election.c). Only a leadership transfer lets it vote early. The leader therefore revokes its
+ * lease as soon as a transfer starts. After sending MsgTimeoutNow, it has no lease for the rest of
+ * the term.
  */
 #ifndef METASTORE_RAFTD_READ_LEASE_H
 #define METASTORE_RAFTD_READ_LEASE_H
@@ -80,9 +76,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records that a voter has promised not to vote for another node for guarantee_ms. Each pending
- * renewal of the leader lease relies on the shortest promise from any voter. It cannot consider
- * only the voters that confirmed it, because the Raft core does not report who they are.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
+ * does not report which voters confirmed a lease renewal, so each pending renewal uses the shortest
+ * promise from any voter.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

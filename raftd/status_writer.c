@@ -48,13 +48,12 @@ static enum ms_raft_role role_of(enum raft_state state)
 }
 
 /*
- * Returns the commit index to publish on the status page. The page outlives this process. After a
- * restart of both raftd and storaged, every entry on disk up to the published index is treated as
- * committed.
+ * Returns the commit index to publish on the status page. The page survives a restart of raftd and
+ * storaged, after which every entry on disk up to this index is treated as committed.
  *
- * A follower's disk can still hold old, uncommitted entries whose replacements from the leader are
- * not written yet. A follower therefore publishes at most the index up to which its current log is
- * durable. A leader needs no such limit, because it never overwrites its own entries.
+ * A follower's disk can still hold uncommitted entries that are about to be overwritten with the
+ * leader's. A follower therefore publishes no index beyond the durable part of its current log. A
+ * leader never overwrites its entries and needs no such limit.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -116,10 +115,10 @@ void status_writer_update(struct status_writer *status_writer,
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
-     * A leader that is the only voter can serve reads without a ReadIndex request, once it is sure
-     * to see all acknowledged writes. For writes from before a restart, it must have committed an
-     * entry in its current term. For writes that a former member acknowledged, its state machine
-     * must have applied the latest membership change.
+     * A leader that is the only voter can serve reads without a ReadIndex request once it has seen
+     * all acknowledged writes. Committing an entry in its term covers the writes from before a
+     * restart. Applying the latest membership change covers the writes that former members
+     * acknowledged.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

@@ -53,12 +53,12 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
 /* ---- reclaimable space in an on-disk engine ---- */
 
 /*
- * Updates needed_bytes, the disk space that the engine needs for data other than compacted history.
- * It is estimated as the peak of the engine's size minus the compacted history. Any space that the
- * engine uses beyond needed_bytes counts as reclaimable.
+ * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
+ * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * Simply counting all compacted history as reclaimable would be an overestimate, because RocksDB's
- * automatic compactions reclaim some of it.
+ * The estimate is the engine's size minus the size of the compacted history. That difference
+ * becomes too small when RocksDB reclaims some of the history by itself, so the highest value seen
+ * is kept.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -133,9 +133,8 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 /*
  * Returns the disk space that the Raft log must leave free for snapshots or for the on-disk engine.
  *
- * While a snapshot is being written, space is needed both for its unwritten part and for the next
- * snapshot. The space that will be freed when the current snapshot completes is subtracted from the
- * amount for the next snapshot.
+ * While a snapshot is being written, the result covers the rest of that snapshot and also the next
+ * snapshot. The next snapshot can reuse the space that is freed when the current one completes.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -146,8 +145,8 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
 
         engine_stats(budget->options.engine, &stats);
         /*
-         * The RocksDB log store already leaves stats.reserve_bytes free, so add that amount only
-         * for the WAL log store.
+         * Add stats.reserve_bytes only for the WAL log store. The RocksDB log store leaves that
+         * amount free by itself.
          */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
@@ -172,8 +171,9 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * Count at least the bytes applied as log growth. The RocksDB log store can only estimate
-         * its size, and the estimate is too low while RocksDB is reclaiming space.
+         * The log has grown by at least the size of the entries applied. Use that size as a lower
+         * bound, because the RocksDB log store underestimates its own size while it is reclaiming
+         * space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -267,22 +267,22 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * Do not stall writes, because the stall might never end. Only a log compaction could end
-         * it, and there is nothing to compact until an entry after the last snapshot or flush is
-         * applied. Committing that entry can require more appends, which the stall would block.
+         * Do not pause writes while the log has nothing to compact, because that could deadlock.
+         * Only a log compaction ends the pause, and a compaction needs a newly applied entry.
+         * Committing that entry can require further log writes.
          */
         return false;
     }
     if (is_on_disk(budget)) {
         /*
-         * Allow the log to grow at least as large as the state. While a snapshot is being sent to a
-         * follower, the entries that follow the snapshot cannot be compacted.
+         * Allow the log to grow at least as large as the state. The log cannot be compacted past a
+         * snapshot that is being sent to a follower, and a larger state takes longer to send.
          */
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /*
-         * allow more log growth as the keys and their history grow, so that a workload that only
-         * adds data never causes writes to be paused
+         * Raise the log's limit as the state grows, so that a workload that only adds data never
+         * causes writes to be paused.
          */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
@@ -456,9 +456,9 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 /* ---- history ---- */
 
 /*
- * Returns how many bytes of MVCC history fit on disk when the memory engine is used. The disk must
- * hold two snapshots and a Raft log that grows with the snapshot size. History therefore gets only
- * a fraction of the space that the current keys leave free.
+ * Returns how many bytes of MVCC history fit on disk with the memory engine. History gets only a
+ * fraction of the space that the current keys leave free. The reason is that history is stored in
+ * two snapshots, and that larger snapshots also let the Raft log grow larger.
  */
 static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
 {
@@ -498,8 +498,8 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
                                             budget->dropped_at_finished_compaction);
     }
     /*
-     * Lower the history limit only once the engine has physically removed all compacted history.
-     * Until then, the engine's size still includes that history and overstates the shortage.
+     * If the engine is too large, lower the history limit by the excess. Wait until all compacted
+     * history is physically removed, because that history would otherwise count toward the excess.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
         available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));

@@ -21,9 +21,12 @@
 
 /*
  * A snapshot or flush is due when the Raft log has grown by DISK_BUDGET_LOG_FACTOR times the size
- * of the last snapshot, and by at least DISK_BUDGET_LOG_BYTES. Small writes are padded on disk and
- * make the log grow quickly, so without that minimum they would trigger frequent snapshots. On a
- * nearly full disk the threshold drops to half of the available space, but never below
+ * of the last snapshot.
+ *
+ * This threshold is normally at least DISK_BUDGET_LOG_BYTES. Otherwise small writes, which are
+ * padded on disk, would cause frequent snapshots.
+ *
+ * On a nearly full disk, the threshold drops to half of the available space, but never below
  * DISK_BUDGET_LOG_BYTES_MIN.
  */
 #define DISK_BUDGET_LOG_FACTOR    2
@@ -36,17 +39,17 @@
 #define DISK_BUDGET_CATCH_UP_SHARE 4
 #define DISK_BUDGET_CATCH_UP_BYTES (UINT64_C(16) << 20)
 /*
- * Default limit on MVCC history: 1/DISK_BUDGET_HISTORY_SHARE of the space that the engine is
- * allowed to use, but at most DISK_BUDGET_HISTORY_BYTES. A shortage of space lowers the limit. The
- * limit stays at least DISK_BUDGET_HISTORY_BYTES_MIN until the node is completely full.
+ * The default limit on MVCC history is 1/DISK_BUDGET_HISTORY_SHARE of the engine's size limit, but
+ * at most DISK_BUDGET_HISTORY_BYTES. When space is low, the history limit drops as far as
+ * DISK_BUDGET_HISTORY_BYTES_MIN. Only a completely full node keeps less history than that.
  */
 #define DISK_BUDGET_HISTORY_SHARE     4
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra disk space reserved for the next snapshot. Even after space has become low, the Raft log
- * accepts the proposals that are already in flight, and a follower accepts the leader's entries.
- * Applying those entries makes the next snapshot larger.
+ * Extra disk space reserved for the next snapshot, because the state can still grow after disk
+ * space has become low. Proposals that are already in flight are still applied, and so are the
+ * entries that a follower receives from the leader.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
@@ -57,19 +60,20 @@
 #define DISK_BUDGET_SHRUNK_FACTOR 3
 #define DISK_BUDGET_SHRUNK_BYTES  (UINT64_C(64) << 20)
 /*
- * A manual RocksDB compaction starts earlier than usual when free space is low. To be worth the
- * cost, it must be able to reclaim more than 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size.
- * This minimum does not apply once the disk is full.
+ * When free space is low, a manual RocksDB compaction starts early if it can reclaim more than
+ * 1/DISK_BUDGET_COMPACTION_SHARE of the engine's size. On a full disk, any amount is worth
+ * reclaiming.
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual RocksDB compaction is due when compacted history still occupies at least this much disk
- * space, and at least as much as the rest of the state.
+ * A manual RocksDB compaction is due when compacted history occupies at least this many bytes and
+ * makes up at least half of the engine's size.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * Writes are paused when disk usage reaches this multiple of the threshold that triggers a
- * snapshot, a flush or a manual compaction. Such a pause is called a write stall.
+ * Writes are paused (a write stall) when a snapshot, a flush or a manual compaction is overdue.
+ * Overdue means that disk usage has reached this multiple of the threshold at which the work was
+ * due.
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -217,9 +221,9 @@ bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
- * Returns true if the snapshot on disk is probably much larger than the current state, because data
- * has since been deleted. Unless it is replaced, that oversized snapshot is sent to followers for
- * as long as the log contains the entries that follow it.
+ * Returns true if data has been deleted, so that the snapshot on disk is probably much larger than
+ * the current state. Such a snapshot should be replaced, because followers would otherwise still
+ * receive the oversized file.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);
@@ -231,8 +235,8 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual RocksDB compaction is worthwhile. Pass true for is_full if the disk is
- * full. The compaction is then worthwhile as soon as any compacted history occupies disk space.
+ * Returns true if a manual RocksDB compaction is worthwhile. If the disk is full (is_full), it is
+ * worthwhile whenever compacted history occupies any disk space.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 
@@ -241,8 +245,8 @@ void disk_budget_compaction_started(struct disk_budget *budget);
 
 /*
  * Decides whether to retry the last manual RocksDB compaction. A retry is due if the compaction
- * freed less than half of the expected space and retries remain. In that case, uses up one retry
- * and returns the number of bytes that the compaction was expected to free. Otherwise returns 0.
+ * freed less than half of the expected bytes and the retry limit has not been reached. If so,
+ * counts the retry and returns the expected number of bytes. Otherwise returns 0.
  */
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget);
 
@@ -266,8 +270,7 @@ void disk_budget_log_compacted(struct disk_budget *budget, bool busy);
 
 /*
  * Returns the index up to which the log can be compacted after a snapshot or flush at `index`. The
- * result can be lower than `index`, because a limited number and size of entries are kept for slow
- * followers.
+ * result can be lower than `index`, because some entries are kept for slow followers.
  */
 raft_index disk_budget_log_compact_index(const struct disk_budget *budget, raft_index index);
 

@@ -6,8 +6,8 @@
 #include "common/log.h"
 
 /*
- * Returns true if the MVCC history must be kept smaller than bytes_max because a follower is out of
- * disk space.
+ * Returns true if a follower is out of disk space, so that the MVCC history needs a lower limit
+ * than bytes_max.
  */
 static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
 {
@@ -81,8 +81,8 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
     struct ms_raft_status status;
 
     /*
-     * Normally check only once per interval. Check sooner if the history has grown quickly, because
-     * large values can push it over its limit within one interval.
+     * Check whether a compaction is due only once per interval, unless the history has grown
+     * quickly. Large values can push the history over its limit within one interval.
      */
     if (now.ns < compactor->decide_at.ns &&
         input.size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {

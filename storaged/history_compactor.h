@@ -14,9 +14,9 @@
 #include "storaged/retention.h"
 
 /*
- * Limit on the MVCC history while a follower is out of disk space. The follower might be able to
- * recover only from a small snapshot, and less history makes snapshots smaller. The follower cannot
- * propose the compaction itself, because it has stopped applying entries.
+ * Limit on the MVCC history while a follower is out of disk space. Less history makes snapshots
+ * smaller, so that a snapshot is more likely to fit on the follower's disk. The follower has
+ * stopped applying entries and cannot propose the compaction itself.
  */
 #define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 /* Time after which a proposed compaction is considered lost if it has not been applied. */

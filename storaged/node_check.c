@@ -6,9 +6,9 @@
  * and hashes the snapshot on a background thread. Later entries are applied in the meantime. Each
  * member reports its hash in another log entry, and apply/state_check.h compares the hashes.
  *
- * A replayed log or a restored backup can contain the result of an old check, which must not start
- * a repair. A member therefore acts on a result only if the current storaged process computed a
- * hash for that check.
+ * A member acts on the result of a check only if the current storaged process computed a hash for
+ * that check. This keeps an old result in a replayed log or a restored backup from starting a
+ * repair.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -131,8 +131,8 @@ void node_check_collect(struct store_node *node)
 }
 
 /*
- * Returns true if hashing the state would delay writes that are waiting for space. Hashing keeps an
- * engine snapshot open, which pauses the physical compaction that would free the space.
+ * Returns true if writes are waiting for physical compaction to free space. Hashing the state would
+ * delay them, because it keeps an engine snapshot open and thereby pauses physical compaction.
  */
 static bool delays_writes(const struct store_node *node, struct ms_instant now)
 {
@@ -255,11 +255,10 @@ bool node_check_owes_alarm(const struct store_node *node)
 }
 
 /*
- * Proposes a new state check if one is due. The leader proposes periodic checks, and any member can
- * propose a check that it needs. In both cases, the member must first have caught up with the log.
+ * Proposes a state check if one is due and this member has caught up with the log. Only the leader
+ * proposes periodic checks, but any member can propose a check that it needs.
  *
- * A check interval of 0 disables checks. A member that is being repaired still proposes them,
- * because a repair cannot finish without a check.
+ * A check interval of 0 disables checks, except for those that a member needs to finish its repair.
  */
 static void begin_if_due(struct store_node *node, struct ms_instant now)
 {
@@ -281,8 +280,8 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
     begin.round = 0;
     begin.disputed = false;
     /*
-     * The only member of a cluster has no other state to compare with. Such a member runs a check
-     * only to clear the alarms of an earlier check.
+     * In a single-member cluster, there is nothing to compare. A check then runs only to clear the
+     * alarms of an earlier check.
      */
     if (list_members(node, &begin) && (begin.count > 1 || is_quarantined ||
                                        node->check.has_alarms || latest->decision.has_conflict)) {
@@ -352,8 +351,9 @@ static void act_on_decision(struct store_node *node)
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
             /*
-             * This member was repaired from another member's snapshot, so its hash is marked as a
-             * copy. Keep that mark until the member has reported the hash and its alarm is cleared.
+             * This member was repaired from another member's snapshot, so its hash is marked as not
+             * being independent evidence (is_copy). Keep that mark until the hash has been reported
+             * and the alarm is cleared.
              */
             return;
         }
@@ -369,8 +369,8 @@ static void act_on_decision(struct store_node *node)
     } else if (decision->agreeing > 1) {
         /*
          * At least two members agree on a hash that differs from this member's hash, so start a
-         * repair. One member's hash is not enough evidence. If a learner disagrees with the only
-         * voter, the learner gets a CORRUPT alarm but is not repaired.
+         * repair. A single differing member is not enough evidence. For example, a learner that
+         * disagrees with the only voter gets a CORRUPT alarm but is not repaired.
          */
         check->done.is_handled = true;
         ms_log(MS_LOG_ERROR,

@@ -53,8 +53,8 @@ static void store_quarantine(struct store_node *node)
 }
 
 /*
- * Records that the attempt to save the diverged state for the operator has ended. The repair
- * continues even if that attempt failed, because the majority has the correct data.
+ * Marks the step that saves the diverged state for the operator as finished, even if it failed. The
+ * repair can continue without the copy, because the majority has the correct data.
  */
 static void end_keeping(struct store_node *node)
 {
@@ -115,11 +115,11 @@ void node_repair_collect(struct store_node *node)
 /* ---- the leader's snapshot ---- */
 
 /*
- * Requires the leader's snapshot to have an index above this member's applied index, so that it
- * cannot be mistaken for one of this member's own snapshots.
+ * Makes the repair wait for a leader's snapshot with an index above this member's applied index. A
+ * snapshot with a lower index could be mistaken for one of this member's own snapshots.
  *
- * An idle leader might never reach that index. This function therefore also requests a state check,
- * which adds an entry to the log.
+ * Also requests a state check. The check adds an entry to the log, so that even an idle leader
+ * reaches the required index.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -144,9 +144,10 @@ bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *
 }
 
 /*
- * Ends the process if a snapshot has found the state corrupt and the next storaged can replace it.
- * A memory engine is rebuilt from the last snapshot and the log. An on-disk engine that cannot be
- * repaired keeps serving what it can still read.
+ * Restarts storaged if corruption was found while writing a snapshot. The next storaged rebuilds a
+ * memory engine from the last snapshot and the log, or repairs an on-disk engine. If an on-disk
+ * engine cannot be repaired, there is no restart, and the engine keeps serving what it can still
+ * read.
  */
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
@@ -163,7 +164,10 @@ static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
                                 cause.text));
 }
 
-/* Records a received snapshot in the quarantine, and ends the process so that it is installed. */
+/*
+ * Records the leader's snapshot in the quarantine file and makes storaged exit. The next storaged
+ * process installs the snapshot.
+ */
 static int restart_from(struct store_node *node, const struct snapshot_file *file,
                         struct ms_err *err)
 {
@@ -198,11 +202,12 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /*
  * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
  *
- * Two kinds of CORRUPT alarm do not count: the alarm of a member that has already been repaired,
- * and the alarm for a dispute (a state check without a conclusive result). Only a later state check
- * clears these alarms, and another member may need a snapshot from this member before it can take
- * part in that check. Sending the snapshot cannot sway a dispute, because the receiver's hash does
- * not count as independent evidence (see apply/state_check.h).
+ * A CORRUPT alarm does not count if this member has already been repaired, or if the state check
+ * could not decide which state is correct. Only another state check can clear such an alarm, and a
+ * lagging member may first need a snapshot from this member to take part.
+ *
+ * The snapshot cannot bias that check, because the hash of a member that has just received a
+ * snapshot does not count as evidence (see apply/state_check.h).
  */
 static bool is_wrong(const struct store_node *node)
 {

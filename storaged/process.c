@@ -193,9 +193,9 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. If this is the first storaged process since the node
- * was started, a disk error is fatal and requires operator action. If storaged is being restarted,
- * a disk error leads to another restart.
+ * Returns the exit code for a failed startup. A disk error is fatal when the node is first started,
+ * so that the operator must act. When only storaged is being restarted, a disk error leads to
+ * another restart.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {

@@ -63,8 +63,8 @@ static uint64_t forced_revision(const struct retention_input *input)
     uint64_t required;
 
     /*
-     * When the store is full, compact all history. A compaction removes history on every member, so
-     * a follower requests one only if its history takes a significant amount of space.
+     * When the store is full, compact all history. A follower does so only if the history is large
+     * enough to matter, because the compaction removes history on every member.
      */
     if (input->is_full &&
         (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {

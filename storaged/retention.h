@@ -5,9 +5,9 @@
  * --history-retention, it is not among the last --history revisions, and no reader on any member
  * still needs it.
  *
- * A lack of space forces a compaction. The history that must go to free enough space is then
- * removed regardless of these conditions. Some further history is removed too, if no reader needs
- * it, so that the next compaction is not due immediately.
+ * When space is low, enough history to end the shortage is compacted regardless of these
+ * conditions. If no reader needs it, some more history is compacted too, so that the next
+ * compaction is not due immediately.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
@@ -24,9 +24,8 @@
 #include "storaged/apply/history_size.h"
 
 /*
- * Lower limit on the retention period. A member must tell the leader which old revisions its
- * readers need. This minimum gives that message time to arrive before the leader compacts those
- * revisions.
+ * Minimum retention period. It gives each member time to tell the leader which old revisions its
+ * readers still need, before the leader compacts them.
  */
 #define RETENTION_MIN_MS 500
 /*

@@ -1,12 +1,11 @@
 /*
  * Write stalls: decides whether writes are accepted, stalled (delayed) or rejected.
  *
- * Writes stall while the checkpointer reports that snapshots, flushes or compactions have fallen
- * too far behind.
+ * Writes stall while snapshots, flushes or compactions have fallen too far behind.
  *
- * A full disk also stalls writes if clients have been overwriting or deleting data, because
- * compaction is then likely to free space soon. After half the request timeout, the stall ends and
- * writes are rejected. Clients thus get an error instead of a timeout.
+ * A full disk normally causes writes to be rejected. If clients have been overwriting or deleting
+ * data, writes stall instead, because compaction is likely to free space soon. This stall lasts at
+ * most half the request timeout, so that clients get an error rather than a timeout.
  */
 #include "common/config/memory_budget.h"
 #include "common/log.h"
@@ -15,9 +14,8 @@
 #include "storaged/node_private.h"
 
 /*
- * When the disk is full, writes are stalled rather than rejected only if compaction is likely to
- * free space. That requires at least this many bytes to have been overwritten or deleted since
- * writes were last rejected.
+ * On a full disk, writes are stalled instead of rejected if clients have overwritten or deleted at
+ * least this many bytes since the last rejection. Compaction is then likely to free space.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -53,9 +51,9 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Tells the apid workers to reject new leases while the number of leases is at the limit set by the
- * memory budget. The limit is enforced in apid because it can differ between nodes, and all nodes
- * must apply a log entry in the same way.
+ * Tells the apid workers to reject new leases while the memory budget's lease limit is reached. The
+ * limit cannot be enforced when an entry is applied: it can differ between nodes, and all nodes
+ * must apply an entry in the same way.
  */
 static void update_lease_rejects(struct store_node *node)
 {
@@ -83,8 +81,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if a full disk should stall writes rather than reject them. While the disk still has
- * space, the result says what to do if it fills up before the next call.
+ * Returns true if a full disk should stall writes rather than reject them. If the disk is not full
+ * yet, the result applies if it fills up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

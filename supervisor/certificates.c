@@ -1,6 +1,7 @@
 /*
- * Interval at which the TLS files are checked for changes with stat(). Unlike inotify, polling
- * works on network file systems, and when Kubernetes replaces a symbolic link in the path.
+ * Interval at which the TLS files are checked for changes with stat(). Polling is used because
+ * inotify misses changes on network file systems, and changes that Kubernetes makes by replacing a
+ * symbolic link.
  *
  * Changed files are loaded only after they have stayed the same for a whole interval. This normally
  * avoids loading a partly written file, or a new certificate without its new key.
@@ -21,9 +22,9 @@
 #define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
 
 /*
- * Expiry warnings start when a fifth of a certificate's validity period is left, but no earlier
- * than 30 days before it expires. Renewal tools typically act when a third is left, so a warning
- * means that renewal is overdue.
+ * Expiry warnings start when a fifth of a certificate's validity period is left, or 30 days if that
+ * is less. Renewal tools typically renew when a third is left, so a warning means that renewal is
+ * overdue.
  */
 #define WARN_SHARE       5
 #define WARN_AHEAD_MAX_S (INT64_C(30) * 24 * 3600)

@@ -1,9 +1,9 @@
 /*
  * Receives and handles the messages that workers send on their control sockets.
  *
- * The supervisor does not trust workers. It kills and restarts a worker whose message is invalid
- * for the worker's role or state. A report about another worker is also invalid if the two
- * workers share no IPC link.
+ * The supervisor does not trust workers, and kills and restarts any worker that sends an invalid
+ * message. A message must fit the worker's role and state. A worker is allowed to report on another
+ * worker only if the two share an IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -255,9 +255,9 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * Keep reading after a connection reset, because the worker's final messages are still
-             * readable. The kernel reports a reset, only once, if the worker died before reading
-             * all messages sent to it.
+             * Keep reading after the first connection reset, because the worker's final messages
+             * are still readable. The kernel reports one reset if the worker died with unread
+             * messages on its own socket.
              */
             reset_seen = true;
             continue;

@@ -14,9 +14,10 @@ static bool is_pinged(const struct worker *worker)
 }
 
 /*
- * Kills a starting or stopping worker that has been suspended, for example by SIGSTOP, for longer
- * than the liveness deadline. Starting and stopping workers are not pinged and have long deadlines,
- * so no other check would notice soon. The process state is read from /proc.
+ * Kills a starting or stopping worker that has been suspended (as by SIGSTOP) for longer than the
+ * liveness deadline. Workers are not pinged while they start or stop, so this function reads the
+ * process state from /proc. Without this check, the supervisor would wait for the much longer
+ * startup or shutdown deadline.
  */
 static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_instant now)
 {
@@ -56,12 +57,12 @@ static void check_start(struct supervisor *s, struct worker *worker)
 }
 
 /*
- * Extends the ping deadline while storaged is busy rather than hung. A single command, such as a
- * delete of millions of keys, can take a long time. A restart would not help, because the new
- * process would have to apply the same command.
+ * Extends the ping deadline while storaged is busy rather than hung. One command, such as a delete
+ * of millions of keys, can take a long time. A restart would not help, because the new process
+ * would apply the same command again.
  *
- * storaged counts as busy if its main thread is runnable. It also counts as busy during a RocksDB
- * flush or compaction, because the command may be waiting for that job.
+ * storaged counts as busy if its main thread is runnable. It also counts as busy while RocksDB
+ * flushes or compacts, because the main thread might be waiting for RocksDB.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {

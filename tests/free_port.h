@@ -1,11 +1,11 @@
 /*
- * Reserves a TCP port on 127.0.0.1 for a test until the test's process exits.
+ * Reserves a TCP port on 127.0.0.1 until the test's process exits.
  *
- * Ports are chosen below the ephemeral range. The kernel could give an ephemeral port to another
- * socket whenever the test's node is not bound to it.
+ * The port is below the ephemeral range, so the kernel never assigns it to another socket while the
+ * test's node is down.
  *
- * To keep other tests from choosing the same port, a test binds an abstract Unix socket name for
- * that port. The kernel releases the name when the process exits.
+ * The reservation is an abstract Unix socket that is named after the port. Other tests skip a port
+ * whose name is taken. The kernel releases the name when the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H

@@ -16,10 +16,10 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
                "the placeholder must be as long as the version hash");
 
 /*
- * Content-Security-Policy of the console. The console displays untrusted keys and values, which
- * must never become markup or code. The policy makes the browser require a Trusted Types object
- * wherever a script supplies markup or code. It also forbids scripts to create such objects. Even a
- * faulty console script therefore cannot turn a string into markup or code.
+ * Content-Security-Policy of the console. It keeps untrusted keys and values from becoming markup
+ * or code, even if a console script has a bug. Under this policy, the browser accepts markup or
+ * code from a script only as a Trusted Types object. The policy lets no script create such an
+ * object.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

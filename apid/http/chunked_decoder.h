@@ -1,10 +1,12 @@
 /*
  * Strict decoder for the chunked transfer coding (RFC 9112 7.1).
  *
- * libh2o's own decoder reads the chunk size "0x5" as zero and treats the body as empty. A proxy may
- * read the same bytes differently, which allows request smuggling. This module therefore overrides
- * libh2o's phr_decode_chunked(): the dynamic linker finds the definition in the executable first.
- * The struct layout must match libh2o's. The module does not otherwise depend on libh2o.
+ * libh2o's own decoder is too lenient: it reads the invalid chunk size "0x5" as zero. A proxy might
+ * read that size differently, which would allow request smuggling.
+ *
+ * This module replaces libh2o's decoder by defining a function with the same name,
+ * phr_decode_chunked(). The dynamic linker prefers the executable's definition. The layout of
+ * struct phr_chunked_decoder must match libh2o's. Nothing else here depends on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_CHUNKED_DECODER_H
 #define METASTORE_APID_HTTP_CHUNKED_DECODER_H

@@ -40,9 +40,9 @@ static bool is_same_origin(struct http_exchange *exchange, struct request_text o
 }
 
 /*
- * Returns true if a page of another origin loads the URL as a script, an image or a style sheet.
- * Such a request could reveal a key's value to that page. The request has no Origin header, so it
- * is recognized by its Sec-Fetch-* headers (W3C Fetch Metadata).
+ * Returns true if a page from another origin is loading the URL as a script, image or style sheet.
+ * That page could learn a key's value in this way. Browsers send no Origin header with such a
+ * request, so this function checks the Sec-Fetch-* headers (W3C Fetch Metadata).
  */
 static bool is_embedded_by_other_site(struct http_exchange *exchange)
 {
@@ -53,9 +53,9 @@ static bool is_embedded_by_other_site(struct http_exchange *exchange)
 }
 
 /*
- * Returns true if the request's Origin is not allowed. Such a request must be rejected. Omitting
- * the CORS headers would only hide the response from the page. A write would still take effect,
- * because browsers send some writes without a preflight request.
+ * Returns true if the request comes from an origin that is not allowed. The caller must reject such
+ * a request, not just omit the CORS headers. Browsers send some writes without a preflight request,
+ * and omitting the headers would not stop those writes.
  */
 static bool is_disallowed(struct http_exchange *exchange)
 {
@@ -75,9 +75,9 @@ static bool is_disallowed(struct http_exchange *exchange)
 /*
  * Returns true if the request could be a DNS rebinding attack (see common/config/allowed_hosts.h).
  *
- * TLS requests are not checked: in an attack, the browser would reject the server's certificate.
- * gRPC calls are not checked either. Browsers cannot make them, and etcd's clients put arbitrary
- * names in :authority.
+ * TLS requests are exempt, because the server's certificate would not match the attacker's host
+ * name. gRPC calls are exempt, because browsers cannot make them. Checking gRPC calls would also
+ * break etcd's clients, which put arbitrary names in :authority.
  */
 static bool is_misdirected(const struct http_exchange *exchange, const struct request_input *input)
 {

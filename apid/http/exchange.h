@@ -50,9 +50,11 @@ void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
 void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_gone)(void *memory));
 
 /*
- * Returns true if a response body of body_bytes fits within the limit on unsent responses. Small
- * responses always fit. If the body does not fit, this function frees memory by disconnecting
- * clients that have stopped reading and have a large backlog.
+ * Returns true if a response body of body_bytes fits within the memory limit for unsent responses.
+ * Small responses always fit.
+ *
+ * If the body does not fit, this function also disconnects clients that have stopped reading and
+ * have a lot of unsent data.
  */
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
@@ -80,10 +82,11 @@ struct http_stream_events {
     /* Called when all queued response data has been passed on for transmission. May be NULL. */
     void (*on_sent)(void *memory);
     /*
-     * Called when the client has read nothing for options.stall_timeout_ms. Chunks whose
-     * transmission has not started are dropped. The callback should end the streaming call with an
-     * error. If the callback is NULL, the streaming call stays open until the send timeout expires,
-     * and the client receives no error message.
+     * Called when the client has read nothing for options.stall_timeout_ms. The server drops the
+     * chunks that it has not started to send. The callback should end the streaming call with an
+     * error.
+     *
+     * If this field is NULL, the call instead ends at the send timeout, without an error message.
      */
     void (*on_stalled)(void *memory);
     /* Called when the client resets the call or disconnects. The exchange is no longer valid. */
@@ -98,9 +101,9 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Thresholds for admitting long-lived calls. Each value is a fraction, in eighths, of a
- * connection's limits on streams and memory. A call is admitted only while usage is below the
- * threshold for its kind. The rest of the capacity stays free for more urgent calls.
+ * How full a connection can be and still accept a long-lived call, in eighths of the connection's
+ * stream and memory limits. For example, a new watch is accepted only while usage is below 6/8 of
+ * the limits. The remainder is kept for more urgent calls.
  */
 enum http_stream_share {
     HTTP_SHARE_WAITING = 6, /* Watches, locks and other calls that wait for events. */
@@ -108,9 +111,11 @@ enum http_stream_share {
 };
 
 /*
- * Admits a long-lived call, and extends the connection's send timeout. Call this function once,
- * after http_stream(). Returns false if the connection's usage of streams or memory has reached the
- * threshold `share`. The caller must then reject the call.
+ * Checks whether the connection can accept another long-lived call, and if so, extends its send
+ * timeout. Call this function once, after http_stream().
+ *
+ * Returns false if the connection already uses `share` eighths of its stream limit or memory limit.
+ * The caller must then reject the call.
  */
 bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
 
@@ -121,16 +126,16 @@ bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_shar
 bool http_is_proxied(struct http_exchange *exchange);
 
 /*
- * Reports how many request bytes the caller has consumed in on_body but still keeps in its own
- * buffers. These bytes count toward the memory limit for request bodies. Until the caller reports
- * 0, the stream's HTTP/2 flow control window is not replenished.
+ * Tells the server how many bytes of the request body the caller has taken from on_body and still
+ * buffers. These bytes count toward the memory limit for request bodies. The stream gets no HTTP/2
+ * window updates until the caller reports 0.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 
 /*
- * Makes the server detect a client disconnect on HTTP/1.1 even before the first response chunk is
- * sent. By default, on_gone is called only after that chunk. Use this function for a streaming call
- * that might wait a long time before sending anything.
+ * Makes the server call on_gone as soon as an HTTP/1.1 client disconnects. By default, the server
+ * notices a disconnect only after it has sent the first response chunk. Use this function for a
+ * streaming call that might wait a long time before it sends anything.
  */
 void http_detect_disconnect(struct http_exchange *exchange);
 

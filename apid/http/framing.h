@@ -1,10 +1,10 @@
 /*
  * Checks that an HTTP/1 request has an unambiguous body length and Host.
  *
- * libh2o consumes the Content-Length, Transfer-Encoding and Host headers itself, and picks one if
- * they conflict. A proxy may pick a different one and then disagree with apid about where the next
- * request starts (request smuggling, RFC 9112 11.2). This module therefore scans the raw headers
- * again, so that ambiguous requests can be rejected. It does not depend on libh2o.
+ * If the Content-Length, Transfer-Encoding or Host headers conflict, libh2o silently picks one. A
+ * proxy might pick another, and then disagree with apid about where the next request starts
+ * (request smuggling, RFC 9112 11.2). libh2o does not pass these headers on, so this module looks
+ * for conflicts in the raw request. It does not depend on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_FRAMING_H
 #define METASTORE_APID_HTTP_FRAMING_H

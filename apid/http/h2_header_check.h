@@ -1,10 +1,10 @@
 /*
  * Validates HTTP/2 request headers against RFC 9113 8.2 and 8.3.
  *
- * libnghttp2 has its own validation, but it rejects an :authority that is not a host. Some etcd
- * clients send the endpoint URL (http://127.0.0.1:9121) or an arbitrary name there. apid does not
- * route by :authority, so this module implements all the other rules and omits that check. It does
- * not depend on libh2o.
+ * This module replaces libnghttp2's validation, which requires :authority to be a valid host. Some
+ * etcd clients send a URL (http://127.0.0.1:9121) or an arbitrary name there. This module enforces
+ * every rule except that one, which is safe because apid does not route by :authority. It does not
+ * depend on libh2o.
  */
 #ifndef METASTORE_APID_HTTP_H2_HEADER_CHECK_H
 #define METASTORE_APID_HTTP_H2_HEADER_CHECK_H

@@ -21,9 +21,9 @@
 #include "common/clock.h"
 
 /*
- * Limit on the bytes of a streaming response that may wait unsent in the kernel
- * (TCP_NOTSENT_LOWAT). apid sees a client's progress only when the kernel accepts more data. With a
- * large kernel backlog, that happens so rarely that a slow client would appear stalled.
+ * Limit on the unsent bytes that the kernel buffers for a streaming response (TCP_NOTSENT_LOWAT).
+ * apid can tell that a client is reading only when the kernel accepts more data. A large buffer
+ * takes so long to drain that a slow client would seem to have stopped reading.
  */
 #define SOCKET_UNSENT_BYTES (128 << 10)
 
@@ -34,9 +34,9 @@
 #define READ_AHEAD_BYTES_MAX 65536
 
 /*
- * libh2o's body size limit exceeds apid's limit by this margin. A body that is only slightly too
- * large is therefore read completely, and the API front end rejects it. For a body beyond the
- * margin, libh2o responds with 413 and closes the connection.
+ * libh2o accepts bodies that exceed apid's size limit by up to this many bytes. A slightly
+ * oversized body thus reaches the API front end, which rejects it with its own error. For a larger
+ * body, libh2o responds with 413 and closes the connection.
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
@@ -152,8 +152,8 @@ static void track(struct http1_exchange *exchange)
 }
 
 /*
- * Keeps reading from the socket while the request is in progress. The data goes into a separate
- * buffer, because growing the original buffer could move the request.
+ * Keeps reading from the socket while a request is being handled. New data goes into a separate
+ * buffer. The request points into the original buffer, which could move if it grew.
  */
 static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_read)
 {
@@ -175,8 +175,8 @@ static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_r
 }
 
 /*
- * Stops reading from the socket if the next request or the end of input arrives during the current
- * request. libh2o handles both cases after the current response is sent.
+ * Called if more data or the end of input arrives while a request is being handled. Stops reading
+ * from the socket. libh2o handles that input after the current response is sent.
  */
 static void on_read_ahead(h2o_socket_t *socket, const char *error)
 {
@@ -446,8 +446,8 @@ static void send_replaced(h2o_ostream_t *self, h2o_req_t *request, h2o_iovec_t *
     struct replaced_body *replaced = (struct replaced_body *)self;
 
     /*
-     * Replace libh2o's error body, which always arrives in a single call. For a HEAD response,
-     * libh2o passes no buffers, so no body is sent.
+     * Send apid's error body instead of libh2o's. libh2o passes its whole body in one call. For a
+     * HEAD request it passes no buffers, and then no body is sent.
      */
     (void)buffers;
     h2o_ostream_send_next(self, request, &replaced->body, buffer_count > 0 ? 1 : 0, state);
@@ -505,8 +505,9 @@ static bool is_idle(const struct http_connection *connection)
 }
 
 /*
- * Asks the connection to close. HTTP_CLOSE_ANNOUNCE and HTTP_CLOSE_GRACE_OVER need no action,
- * because libh2o adds "Connection: close" to responses during a graceful shutdown.
+ * Asks an HTTP/1 connection to close. HTTP_CLOSE_ANNOUNCE and HTTP_CLOSE_GRACE_OVER need no action
+ * here. During a graceful shutdown, libh2o itself tells clients to disconnect, by adding
+ * "Connection: close" to each response.
  */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
@@ -519,9 +520,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * Check for a request in progress before looking at the socket. A socket that is being read
-     * usually means that a new request is arriving, but apid also reads ahead while it handles a
-     * request.
+     * Check first whether a request is being handled. http_connection_phase() assumes that the
+     * socket is not read during that time, but apid keeps reading it.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -567,9 +567,11 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Frees memory by responding with 503 to an incomplete request that is too large and too old. The
- * size and age limits are in `ctx`, a struct http_usage. Once total memory usage is within its
- * limit, returns nonzero to stop libh2o's loop over the requests.
+ * Rejects an incomplete request with 503 to free memory, if the request exceeds both the size and
+ * the age given in `ctx` (a struct http_usage).
+ *
+ * libh2o calls this function for each request until it returns nonzero. It returns nonzero once
+ * total memory usage is within the limit.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {

@@ -17,8 +17,9 @@
 #define CONNECTION_WINDOW_BYTES (4 << 20)
 
 /*
- * Input is passed to libnghttp2 in slices of this size, and output is collected after each slice.
- * This keeps libnghttp2's output queue short, so that the queue stays within the library's limits.
+ * Input is passed to libnghttp2 in slices of this size. Input frames can trigger output, such as
+ * acknowledgments, and libnghttp2 limits how much output it queues. The output is therefore
+ * collected after each slice.
  */
 #define READ_BYTES 16384
 
@@ -166,7 +167,7 @@ static bool receive(struct http2_connection *connection)
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             /*
              * Start the write now, so that is_stalled() can detect a client that sends but does not
-             * read. That check works only while a write is in progress.
+             * read. is_stalled() returns true only while a write is in progress.
              */
             start_writing(connection);
         }
@@ -304,8 +305,9 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > connection->base->send_timeout_ms) {
         /*
-         * Disconnect the client. The send timeout applies to a whole socket write, so a client
-         * cannot avoid the timeout by reading an occasional byte.
+         * One socket write has taken longer than the send timeout, so disconnect the client.
+         * Partial progress does not restart the timeout, so a client cannot stay connected by
+         * reading an occasional byte.
          */
         destroy(connection);
         return;
@@ -408,9 +410,8 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
     /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
-     * Raise libnghttp2's limit on queued acknowledgments, because libnghttp2 enforces it by closing
-     * the connection without a GOAWAY. http2_charge() still protects against a client that provokes
-     * a flood of acknowledgments.
+     * Raise libnghttp2's limit on queued acknowledgments. At that limit, libnghttp2 would close the
+     * connection without sending a GOAWAY. http2_charge() limits floods of acknowledgments instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
     /*

@@ -11,9 +11,9 @@
 #define CONNECTION_BYTES_MIN   ((size_t)8 << 20)
 
 /*
- * A connection's abuse budget limits wasteful frames (see http2_charge()). Each open stream raises
- * the budget's maximum by this amount. A client can therefore update the windows of all its
- * streams, or cancel them all, at once.
+ * Each connection has a budget for frames that do no useful work (see http2_charge()). Each open
+ * stream raises the budget's maximum by this amount. The extra budget lets a client send a window
+ * update or a reset for every open stream at once.
  */
 #define CREDIT_PER_STREAM 20
 
@@ -43,10 +43,9 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
 }
 
 /*
- * Returns true if the connection has memory for another stream. Two limits are checked, each scaled
- * by `eighths`/8. The connection's streams must be below the per-connection limit. The streams of
- * all connections must be below the server-wide limit. A connection that uses very little memory is
- * exempt from the second check.
+ * Returns true if there is enough memory for another stream on this connection. The memory used by
+ * streams must be below `eighths`/8 of both the per-connection limit and the server-wide limit. The
+ * server-wide limit does not apply to a connection that uses very little memory.
  */
 static bool has_memory(const struct http2_connection *connection, unsigned eighths)
 {

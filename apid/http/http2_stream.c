@@ -321,9 +321,9 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 }
 
 /*
- * Returns true if the connection's unsent and expected responses are small enough to dispatch
- * another request. Streaming responses are not counted, so a watch that the client is not reading
- * does not delay other calls.
+ * Returns true if the connection's response backlog is small enough to dispatch another request.
+ * The backlog is the unsent responses plus an estimate for the pending ones. It excludes streaming
+ * responses, so that an unread watch does not delay other calls.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {

@@ -37,9 +37,9 @@ struct http_usage {
     size_t held_bytes;
     size_t holders; /* Number of connections whose requests use memory. */
     /*
-     * While held_bytes exceeds max_bytes, incomplete requests are rejected to free memory. Only a
-     * request that meets two conditions is rejected: it is at least min_age_ms old, and its
-     * connection uses more than share_bytes.
+     * If held_bytes exceeds max_bytes, incomplete requests are rejected to free memory. A request
+     * is rejected only if it is at least min_age_ms old and its connection uses more than
+     * share_bytes.
      */
     size_t max_bytes;
     size_t share_bytes;

@@ -1,16 +1,14 @@
 /*
  * Limits the total memory of requests, the time to receive a request, and the idle time of
- * connections.
+ * connections. A periodic check enforces all three limits. It runs shortly after any activity.
  *
- * A request stays in memory until its response is sent. libh2o does not report incomplete requests,
- * so a periodic check adds up the sizes of all requests. The check runs shortly after any activity.
+ * A request uses memory from its first byte until its response is sent. libh2o does not notify apid
+ * of incomplete requests, so each check adds up the sizes of all requests.
  *
- * Above the memory limit, incomplete requests are rejected, oldest connection first, until the
- * remaining requests fit. For requests that arrive slowly, rejection starts at half of the limit.
- * In both cases, a connection keeps its requests if it uses less than an equal share of the limit.
- *
- * During the same check, each protocol rejects requests that take too long to arrive, and closes
- * connections that are idle for too long.
+ * If the total exceeds half of the memory limit, incomplete requests that arrive slowly are
+ * rejected. If the total exceeds the whole limit, any incomplete request can be rejected. Rejection
+ * starts with the oldest connection and stops once the total fits. It skips connections that use
+ * less than an equal share of the limit.
  */
 #include "apid/http/request_limits.h"
 
@@ -79,8 +77,8 @@ static void enforce_memory_limit(struct http_server *server, struct http_usage *
 }
 
 /*
- * Checks the timeouts and memory usage of all connections. Returns true if memory usage is so low
- * that the next check can wait for new activity or for the regular interval.
+ * Checks the timeouts and memory usage of all connections. Returns true if requests use at most
+ * half of the memory limit, so the next check is not urgent.
  */
 static bool check_all(struct http_server *server, struct ms_instant now)
 {

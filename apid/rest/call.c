@@ -44,8 +44,8 @@ void call_respond(const struct call *call, const struct response *original)
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
         /*
-         * Replace the oversized response with an error. This cannot make a successful write appear
-         * to have failed, because only reads have large responses.
+         * There is no memory to queue this response, so send an error instead. Only reads have
+         * large responses, so this error never hides a successful write.
          */
         response = response_error(API_ERROR_BUSY);
     }

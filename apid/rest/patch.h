@@ -5,8 +5,9 @@
  *   {"host": "db1.example", "port": "5432", "old/name": null}
  *
  * The format is a JSON merge patch (RFC 7396), restricted to a flat object with string values. A
- * null value deletes the key. The body is scanned in place with common/json.h. Building JSON trees
- * would be too slow: a few dozen bodies of a megabyte each would make apid appear hung.
+ * null value deletes the key. The body is scanned in place with common/json.h, without building a
+ * JSON tree. Building trees for a few dozen 1 MB bodies would block the event loop so long that
+ * apid would appear hung.
  */
 #ifndef METASTORE_APID_REST_PATCH_H
 #define METASTORE_APID_REST_PATCH_H

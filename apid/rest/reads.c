@@ -96,8 +96,8 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     };
     if (is_list) {
         /*
-         * Read at most LIST_BYTES_MAX of keys and values from the store. They only grow when
-         * encoded as JSON, so this amount is enough to fill the listing.
+         * Read at most LIST_BYTES_MAX of keys and values from the store. That is enough to fill the
+         * listing, because their JSON encoding is always larger.
          */
         read->op.get.page_bytes = LIST_BYTES_MAX;
         read->op.get.limit = request->limit;
@@ -108,8 +108,8 @@ void reads_start(const struct call *call)
 {
     const struct api_request *request = &call->request;
     /*
-     * Most reads complete immediately, so try a struct on the stack first. The struct is left
-     * uninitialized to avoid the cost of zeroing it.
+     * Most reads complete immediately, so try the read first with its state on the stack. The
+     * struct is not zeroed, to save time.
      */
     struct read_call immediate;
     struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};

@@ -39,8 +39,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * The shared status page keeps naming the last known leader while raftd is down. Trust that
-         * information only until raftd has been down for one election timeout.
+         * While raftd is down, the status page still names the last known leader. Report that there
+         * is no leader once raftd has been down for longer than an election timeout.
          */
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;

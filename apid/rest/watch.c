@@ -5,10 +5,10 @@
  *   event: put
  *   data: {"key":"/a","value":"dg==","create_revision":42,"mod_revision":42,"version":1}
  *
- * The id field holds the last revision that has been fully delivered. If a revision has several
- * events, only its last event has an id field. A client that reconnects sends the id as
- * Last-Event-ID and resumes without a gap. So that the client always has a recent id, the server
- * sends one when the stream opens, and periodically while the stream is idle.
+ * The id field means that all events up to that revision have been sent. Only the last event of a
+ * revision has an id. A client that reconnects sends its last id as Last-Event-ID and resumes
+ * without a gap. The server also sends an id when the stream opens, and periodically while the
+ * stream is idle.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -107,12 +107,13 @@ static void on_written(void *ctx, const struct store_result *result)
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /*
- * Converts the request's If-Match or If-None-Match condition to transaction comparisons, and
- * returns the number of comparisons. For a single key, RFC 9110 13.1 applies.
+ * Converts the request's If-Match or If-None-Match header to transaction comparisons, and returns
+ * the number of comparisons. For a single key, the headers follow RFC 9110 13.1. For a prefix, they
+ * mean:
  *
- * For a prefix, "If-None-Match: *" requires that no key has the prefix, and "If-Match: *" requires
- * that at least one key has it. If-Match with a revision requires that at least one key has the
- * prefix, and that no such key was modified after that revision.
+ *   If-None-Match: *   no key has the prefix
+ *   If-Match: *        at least one key has the prefix
+ *   If-Match: "N"      at least one key has the prefix, and none was modified after revision N
  */
 static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
                            struct ms_compare out[2])

@@ -55,8 +55,9 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if the leader lease is valid. The clock is read after `status` was copied, so a
- * lease that is valid now was also valid when the commit index in `status` was read.
+ * Returns true if this node holds a valid leader lease. The lease must have been valid when the
+ * commit index in `status` was read. Checking it against the current time is enough, because
+ * `status` was read earlier.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -80,9 +81,9 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     }
     if (is_sole_voter(&status) && status.member_count <= 1) {
         /*
-         * This node is the only member, and it applies each write before acknowledging it. The
-         * store therefore already holds every acknowledged write, and the read need not wait for
-         * the commit index.
+         * This node is the only member, and it applies each write before acknowledging it. The read
+         * therefore need not wait for the commit index. It waits only for barrier->floor, in case
+         * the store is being rebuilt.
          */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -155,9 +156,11 @@ static raft_index lowest_awaited_index(const struct barrier *barrier)
 }
 
 /*
- * Serves the reads whose required index has been applied. Stops when the limit on bytes read per
- * event loop iteration is reached. Serving one read can cancel any other read, so no pointer to a
- * read is kept across the serve callback.
+ * Serves the reads whose required index has been applied, until this event loop iteration reaches
+ * its limit on bytes read.
+ *
+ * The serve callback can cancel other reads, so the next read is looked up only after the callback
+ * returns.
  */
 static void serve_applied(struct barrier *barrier, raft_index applied)
 {
@@ -293,8 +296,8 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Reads that were waiting for an index to be applied now wait for the store to reopen. They
-     * then get a new index, which is simpler than keeping the old one.
+     * The reads that were waiting for an index to be applied must now wait for the store to reopen.
+     * For simplicity, their required index is computed again at that point.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

@@ -9,8 +9,9 @@
  *   - This node has applied a read index obtained from raftd (Raft thesis 6.4). One
  *     ReadIndex request serves all waiting reads.
  *
- * Other reads are queued here until a message from raftd or storaged releases them. The barrier
- * does no I/O and performs no reads itself. It uses the callbacks in struct barrier_port.
+ * A read that is not yet safe is queued here until a message from raftd or storaged makes it safe.
+ * The barrier does no I/O and performs no reads itself. It uses the callbacks in struct
+ * barrier_port.
  */
 #ifndef METASTORE_APID_STORE_BARRIER_H
 #define METASTORE_APID_STORE_BARRIER_H
@@ -65,9 +66,9 @@ struct barrier_port {
      */
     bool (*has_budget)(void *ctx);
     /*
-     * The serve callback performs the read `op`. The reject callback fails the read with an enum
-     * ms_reject_reason. In both cases, the read has already been removed from all queues. If
-     * store_waits is true, the serve callback must pass op->index to the store.
+     * serve() performs the read `op`, and reject() fails it with an enum ms_reject_reason. The
+     * barrier removes the read from its queues before either call. If store_waits is true, serve()
+     * must pass op->index to storaged, which waits until that index is applied.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -107,17 +108,18 @@ enum barrier_wait {
 void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum ms_read_mode mode);
 
 /*
- * Returns the condition that a new read must wait for. Sets *index if the result is BARRIER_NOW or
- * BARRIER_FOR_APPLIED.
+ * Returns what a new read must wait for, or BARRIER_NOW if the read is safe now. For BARRIER_NOW
+ * and BARRIER_FOR_APPLIED, sets *index to the applied index that the read requires.
  *
- * BARRIER_NOW does not take into account the limit on bytes read per event loop iteration. If that
- * limit is reached, the caller queues the read with BARRIER_FOR_APPLIED.
+ * This function ignores the limit on bytes read per event loop iteration. If that limit has been
+ * reached, the caller must treat BARRIER_NOW as BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 
 /*
- * Like barrier_check(), for a read that needs no ReadIndex. The read waits until the applied index
- * reaches both `from` and barrier->floor, so it never sees an older state than an earlier read did.
+ * Like barrier_check(), for a read that needs no ReadIndex request. The read must wait until the
+ * applied index reaches `from`. It must also wait for barrier->floor, so that a rebuilt store never
+ * returns older data than earlier reads did.
  */
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 

@@ -99,8 +99,8 @@ void call_fail_all(struct store *store)
     bool has_failed_any;
 
     /*
-     * Failing a call removes it from the deadline heap and reorders the other calls, so a pass over
-     * the heap can skip some. Repeat until a pass fails no call.
+     * Repeat until a pass over the heap finds no call to fail. One pass can miss calls, because
+     * removing a failed call reorders the heap.
      */
     do {
         has_failed_any = false;

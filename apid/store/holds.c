@@ -1,10 +1,10 @@
 /*
- * Publishes the oldest revision that this process's readers need, so that automatic history
- * compaction keeps that revision. Such a claim on a revision is called a hold.
+ * Tells automatic compaction the oldest revision that this process's reads still need. Protecting a
+ * revision in this way is called a hold.
  *
- * A pending read holds its revision until the read ends. A paginated range read holds its revision
- * for HOLDS_PAGE_SECONDS, because the client might ask for the next page. The hold for watches is
- * computed in apid/watch/hold.c.
+ * A pending read holds its revision until the read ends. A paginated read holds its revision for
+ * HOLDS_PAGE_SECONDS, because the client might ask for the next page. apid/watch/hold.c computes
+ * the hold for watches.
  */
 #include "apid/store/private.h"
 
@@ -27,8 +27,9 @@ static uint64_t second_of(struct ms_instant now)
 static uint64_t oldest_revision(const struct store *store, const struct ms_op *op)
 {
     /*
-     * Start from the store's current revision, as published in storaged's metrics. An out-of-date
-     * value is harmless: it is lower, so history is only kept a little longer.
+     * Start with the store's current revision, taken from storaged's metrics. The metric can lag
+     * behind the store. That is harmless, because a lower revision only makes compaction keep more
+     * history.
      */
     uint64_t oldest = storaged_metric(store, MS_METRIC_STORE_REVISION);
 

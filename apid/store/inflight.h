@@ -5,9 +5,8 @@
  * an operation when its result arrives. It also provides the ack watermark, which is the lowest
  * pending sequence number. It does no I/O.
  *
- * An operation may be sent several times with the same sequence number, and each copy can be lost
- * or rejected independently. The operation as a whole counts as rejected only when all of its
- * copies have been rejected.
+ * A resent operation keeps its sequence number. Each copy can be lost or rejected independently, so
+ * the operation counts as rejected only when every copy has been rejected.
  */
 #ifndef METASTORE_APID_STORE_INFLIGHT_H
 #define METASTORE_APID_STORE_INFLIGHT_H

@@ -38,9 +38,9 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for RocksDB, which only storaged can read. A restarted storaged can have a
- * lower applied index than before. The read barrier is therefore always told that the store was
- * replaced, so that reads wait until the store has caught up.
+ * Handles STORE_OPENED for RocksDB. After a restart, storaged can have a lower applied index than
+ * before, so reads must wait until it has caught up. To make them wait, this function always tells
+ * the read barrier that the store was replaced.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -50,9 +50,9 @@ static void on_remote_store_opened(struct store *store, const struct ms_store_op
 }
 
 /*
- * Handles a failure to allocate memory for a result from storaged. storaged is not at fault, so the
- * IPC link stays open. A read whose result was dropped fails at once. A proposal keeps waiting
- * until its result is resent or its deadline passes.
+ * Called when apid has no memory for a result from storaged. The result is dropped, but the IPC
+ * link stays open. If the result was for a read, the read fails at once. If it was for a proposal,
+ * the proposal waits until the result is sent again or the deadline passes.
  */
 static void on_out_of_memory(struct store *store, const struct ms_ipc_message *message)
 {

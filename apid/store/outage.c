@@ -8,8 +8,8 @@ static bool is_leaderless(const struct store_health *health, uint64_t limit_ms,
     const struct ms_instant since = {.ns = health->raft.leaderless_since_ns};
 
     /*
-     * Check raftd's downtime separately, because the status page keeps naming the last leader while
-     * raftd is down.
+     * Count a long downtime of raftd as having no leader. The `leader` field cannot show this,
+     * because it keeps its last value while raftd is down.
      */
     return health->raftd_down_ms > limit_ms || (health->raft.leader == 0 && since.ns != 0 &&
                                                 ms_clock_elapsed_ms(since, now) > limit_ms);
@@ -31,9 +31,9 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * The member has applied the target index. Clear the lagging state only if it did so within
-         * the time limit. Otherwise a consistently slow member would appear to recover each time it
-         * reached a target.
+         * The member has applied the target index. A lagging member counts as recovered only if it
+         * reached the target within the time limit. Even a member that is always too slow reaches
+         * each target eventually.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {
@@ -43,8 +43,9 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         return;
     }
     /*
-     * Choose a new target index and restart its timer. The timer also restarts while there is no
-     * leader, because missing entries cannot arrive then.
+     * Set the target to the cluster's commit index and restart the timer. This also happens while
+     * there is no leader. The member cannot receive entries then, so that time must not count as
+     * lag.
      */
     detector->target = health->raft.cluster_commit;
     detector->target_since = now;

@@ -25,13 +25,13 @@ struct outage_detector {
 };
 
 /*
- * Returns the outage that `health` indicates, if any. Does not report that storaged has stopped
- * applying entries (a halt). Call this function at short intervals. health->has_raft must be true.
+ * Returns the outage that `health` indicates, if any. Call this function at short intervals, and
+ * only if health->has_raft is true. It does not detect a halt, in which storaged stops applying
+ * entries.
  *
- * A member is lagging if it takes too long to apply an entry that it knows to be committed. The
- * time limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is
- * longer. Linearizable reads on such a member time out. The lag ends when the member applies
- * entries within the limit again.
+ * A member is lagging while it takes too long to apply entries that it knows to be committed. The
+ * limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is longer.
+ * Linearizable reads on a lagging member therefore time out.
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now);

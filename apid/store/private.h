@@ -160,8 +160,8 @@ void call_reject_halted(const struct store_call *call);
 
 /*
  * Fails the pending calls after storaged has stopped applying entries (a halt). Reads fail with
- * STORE_HALTED. Other calls fail with a status that means "outcome unknown". Proposals that have an
- * on_overdue callback stay pending.
+ * STORE_HALTED, and other calls fail with a status that means "outcome unknown". As an exception, a
+ * proposal with an on_overdue callback stays pending.
  */
 void call_fail_all(struct store *store);
 
@@ -229,9 +229,9 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles a PROPOSE_REJECTED message from raftd. A proposal can be sent several times, and the
- * message rejects only one copy. The proposal fails only if the rejection is final and all other
- * copies were rejected too.
+ * Handles a PROPOSE_REJECTED message from raftd. The message rejects only one copy of a proposal,
+ * which might have been sent several times. The proposal fails once every copy has been rejected,
+ * unless the reason is MS_REJECTED_RETRY_LATER. With MS_REJECTED_REMOVED, it fails at once.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 

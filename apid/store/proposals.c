@@ -1,10 +1,12 @@
 /*
  * Proposes commands to raftd and matches them with their results.
  *
- * A proposal can be lost if raftd dies, or while it is being forwarded to the leader. It is resent
- * with the same id when raftd or storaged restarts, or when raftd sends PROPOSALS_LOST. A follower
- * also resends it after an election timeout without a result. The state machine deduplicates the
- * copies.
+ * A proposal can be lost when raftd dies, or on its way to the leader. It is therefore resent with
+ * the same id, and the state machine discards duplicates. A proposal is resent when:
+ *
+ *   - raftd or storaged restarts,
+ *   - raftd sends PROPOSALS_LOST, or
+ *   - this member is a follower and has had no result for an election timeout.
  */
 #include "apid/store/private.h"
 
@@ -92,9 +94,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct store_call *call = &proposal->call;
 
     /*
-     * A halted member rejects proposals. The exception is an alarm command on a member whose data
-     * has diverged. Such a member still applies entries, and the operator needs the command to see
-     * the alarm.
+     * Reject proposals while this member is halted. Alarm commands are still allowed if the member
+     * halted because its data diverged. In that kind of halt, the member keeps applying entries,
+     * and the operator needs alarm commands to see the alarm.
      */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
@@ -189,10 +191,9 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * Returns true if this node is a follower with a known leader, and therefore forwards its
- * proposals. This is the only state in which a proposal can be lost unnoticed. A leader detects the
- * loss of its own proposals. A node without a leader delays or rejects proposals instead of
- * forwarding them.
+ * Returns true if this node forwards its proposals to a leader. Only a forwarded proposal can be
+ * lost without notice. A leader detects the loss of its own proposals, and a node without a leader
+ * does not forward any.
  */
 static bool is_forwarding(const struct store *store)
 {

@@ -352,8 +352,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * Charge the queued reads for at most half of the limit on bytes read per iteration, even
-         * if they read more. This leaves the other half for new reads.
+         * Count at most half of this iteration's byte limit as used, even if the queued reads used
+         * more. New reads then always get the other half.
          */
         store->iteration_bytes = half;
     }

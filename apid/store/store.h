@@ -6,17 +6,15 @@
  * The store communicates with raftd and storaged, retries when either restarts, and enforces
  * deadlines.
  *
- * The caller allocates the struct of each call, so the store allocates nothing for pending calls.
- * The caller sets the public fields and zeroes the private ones. The struct and everything it
- * points to must then stay valid until one of these happens:
+ * For each call, the caller allocates a struct, sets its public fields and zeroes its private
+ * fields. The struct and everything it points to must then stay valid until one of these happens:
  *
  *   - call.done is called. It is called exactly once, possibly before the function returns.
  *   - The caller cancels the call with store_cancel(). call.done is not called in that case.
  *
  * The store does not touch the struct after calling call.done, so the callback may free or reuse
  * the struct, or start other calls. Pointers in a result are valid only until the callback returns.
- * They point directly into the engine's pages or the IPC ring buffer, so the data is copied only
- * once, by the front end.
+ * To avoid a copy, they point directly into the storage engine's pages or the IPC ring buffer.
  */
 #ifndef METASTORE_APID_STORE_STORE_H
 #define METASTORE_APID_STORE_STORE_H
@@ -130,12 +128,12 @@ struct store_proposal {
     size_t held_bytes;
     /*
      * Optional callback for a caller that must learn the proposal's outcome. If it is set, the
-     * proposal does not fail at its deadline. Instead, the store calls this function with call.ctx,
-     * and resends the command with the same id and a new deadline. The function must not cancel the
-     * call.
+     * proposal does not fail at its deadline. Instead, the store calls on_overdue(call.ctx) and
+     * resends the command with the same id and a new deadline. The callback must not cancel the
+     * proposal.
      *
-     * The proposal also stays pending while this member's data has diverged from the cluster. Its
-     * result arrives after the data has been repaired.
+     * Such a proposal also does not fail if this member's data diverges from the cluster. It gets
+     * its result after the data has been repaired.
      */
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
@@ -174,9 +172,9 @@ struct store_read_request {
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
     /*
-     * Extended deadline for an operation that might scan a range. While the read waits at the read
-     * barrier, for example for a leader, call.deadline applies. After that, the later of the two
-     * deadlines applies.
+     * Optional later deadline for a read that might scan many keys. It applies only once the read
+     * is allowed to run, and only if it is later than call.deadline. Until then, for example while
+     * the read waits for a leader, call.deadline applies.
      */
     struct ms_instant scan_deadline;
     /* if true, read the local state, which can be stale; if false, the read is linearizable */
@@ -233,9 +231,8 @@ void store_hold_for_watches(struct store *store, uint64_t revision);
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A membership change. The request is never resent, even if raftd dies, because raftd might already
- * have forwarded it to the leader. Applying it twice is unsafe: the second copy could undo another
- * change that was made after the first copy.
+ * A membership change. It is never resent, even if raftd dies, because the leader might already
+ * have received it. A duplicate could undo a later membership change.
  */
 struct store_member_change {
     struct store_call call;
@@ -399,10 +396,11 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 void store_check_outage(struct store *store, struct ms_instant now);
 
 /*
- * Returns the reason why this member cannot serve current data, or MS_OUTAGE_NONE. During an
- * outage, the API front ends end the streams that need current data, and reject new ones. If
- * storaged has stopped applying entries, the store itself fails proposals, reads and backups with
- * STORE_HALTED.
+ * Returns the reason why this member cannot serve current data, or MS_OUTAGE_NONE.
+ *
+ * During an outage, the API front ends must end or reject the streams that need current data. The
+ * store itself fails calls only if storaged has stopped applying entries. Proposals, reads and
+ * backups then fail with STORE_HALTED.
  */
 enum ms_outage store_outage(const struct store *store);
 

@@ -1,9 +1,9 @@
 /*
  * apid's direct, read-only view of the memory engine.
  *
- * Results are passed to the caller while the read transaction is open, so the API front end copies
- * each value only once, straight from the engine's page. Pointers into the engine's memory-mapped
- * file are valid only until the function that read them returns.
+ * To avoid a copy, a read passes its result to the callback while the read transaction is still
+ * open. The result points into the engine's memory-mapped file, and is valid only until the read
+ * function returns.
  */
 #ifndef METASTORE_APID_STORE_VIEW_H
 #define METASTORE_APID_STORE_VIEW_H

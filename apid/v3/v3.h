@@ -25,9 +25,9 @@ void v3_init(struct v3 *v3);
 void v3_fini(struct v3 *v3);
 
 /*
- * Returns true if keys of finished Lock and Campaign calls still have to be deleted. A graceful
- * shutdown waits while the result is true. During an outage that prevents the deletions, the result
- * is false, so that the shutdown does not wait.
+ * Returns true if a graceful shutdown should wait, because keys of ended Lock and Campaign calls
+ * still have to be deleted. Always returns false during an outage, because the deletions cannot
+ * succeed then.
  */
 bool v3_is_withdrawing(const struct v3 *v3);
 

@@ -1,7 +1,7 @@
 /*
- * Computes the oldest revision that the watches need, so that automatic history compaction keeps
- * it. A watch needs the revision just before its next event, because the previous values of the
- * changed keys are read at that revision.
+ * Computes the oldest revision that the watches need, so that automatic compaction keeps it. If a
+ * watch's next event is at revision N, the watch needs revision N - 1, which holds the previous
+ * values of the changed keys.
  */
 #include "apid/watch/private.h"
 

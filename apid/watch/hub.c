@@ -138,9 +138,9 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
         return;
     }
     /*
-     * The watch must read this event from history in two cases: the event cannot be queued, or it
-     * lacks the previous value that the watch requested. If that value was compacted, the history
-     * read tells the watch so.
+     * If the event cannot be queued, or lacks the previous value that the watch requested, make the
+     * watch read the event from history. That read also reports to the watch if the previous value
+     * was compacted.
      */
     if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
@@ -196,8 +196,8 @@ static int dispatch_event(void *ctx, const struct ms_event *event)
 /* ---- reading new events ---- */
 
 /*
- * Marks all watches as unsynced (lagging). Called when compaction has removed the revision that was
- * to be dispatched next. Each watch then reads history to find out whether it missed events.
+ * Makes every watch catch up from history. Called when compaction has removed the next revision to
+ * dispatch. Each watch finds out from its own history read whether it has missed events.
  */
 static void mark_all_unsynced(struct watch_hub *hub)
 {

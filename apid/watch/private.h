@@ -23,8 +23,9 @@
 #include "common/ipc/metrics.h"
 
 /*
- * When a stream has this many unsent bytes, its watches stop receiving new events directly and
- * later catch up from history. The events of a single large revision can exceed this limit.
+ * When a stream has this many unsent bytes, its watches stop receiving new events and later catch
+ * up from history. The limit is checked only between revisions, so one large revision can exceed
+ * it.
  */
 #define STREAM_BYTES_MAX ((size_t)512 << 10)
 
@@ -35,9 +36,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * This size has two uses. If a watch's message for one revision exceeds it, the watch becomes
- * unsynced and reads that revision from history. When a large message is split, it is the target
- * size of each fragment.
+ * Limit on the size of one watch message. If the new events of one revision exceed it, the watch
+ * reads that revision from history instead. When a large message is split into fragments, each
+ * fragment also has about this size.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -125,9 +126,9 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Queue node of an unsynced watch. It is in hub->unsynced while the watch waits for a history
-     * reader. It is in stream->parked while the watch waits for its client to read earlier output.
-     * It is in no queue while a history reader serves the watch.
+     * Links the watch into the queue for what it is waiting for: hub->unsynced for a free history
+     * reader, or stream->parked for the client to read earlier output. The node is in no queue
+     * while a reader is serving the watch.
      */
     struct ms_queue_node node;
     struct watch *watch;
@@ -172,8 +173,8 @@ struct watch_hub {
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
     /*
-     * Time at which storaged wrote the newest of the queued events to the storage engine, or 0 if
-     * no events are ready to send. Used to measure the delay of watch events.
+     * Used to measure the delay of watch events. It is the time at which storaged wrote the newest
+     * queued event to the storage engine, or 0 if no events are queued.
      */
     struct ms_instant commit_at;
     /*

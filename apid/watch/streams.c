@@ -119,11 +119,11 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the watch starts in the future, beyond the next revision to be dispatched.
+ * Returns true if the watch starts after the next revision to be dispatched.
  *
- * Such a watch must not get progress notifications. They would report a revision before the watch's
- * start, and a reconnecting client resumes from the reported revision. The client could then get
- * events again that it already received from another member.
+ * Such a watch must get no progress notifications, because they would report a revision before its
+ * start. After a reconnect, the client would resume from that earlier revision. It could then
+ * receive events that another member has already sent to it.
  */
 static bool is_ahead(const struct watch *watch)
 {

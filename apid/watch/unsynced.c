@@ -1,13 +1,13 @@
 /*
- * Replays history to unsynced watches, one page at a time.
+ * Replays history, one page at a time, to the watches that are behind (unsynced watches).
  *
- * A fixed number of readers serve the unsynced watches round-robin. A reader queues a message as
- * soon as it has a complete revision, and then moves to the next watch. A watch whose stream has
- * too much unsent data is paused until the client reads that data. A watch that reaches the hub's
- * position becomes synced.
+ * A fixed number of readers serve these watches in turn. A reader moves on to the next watch as
+ * soon as it has queued a complete revision for sending. A watch is paused while its stream has too
+ * much unsent data. A watch is synced again once it has caught up with the hub, which dispatches
+ * new events.
  *
- * Only one reader at a time builds a large message, so the readers together hold little more than
- * options.catch_up_bytes_max.
+ * To limit memory, only one reader at a time is allowed to build a large message. All readers
+ * together thus use little more than options.catch_up_bytes_max.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -200,8 +200,8 @@ static void fail_reader(struct reader *reader)
 }
 
 /*
- * Queues some events of a very large revision as a fragment (a partial message). One event is held
- * back, so that the revision's final message is not empty.
+ * Queues the events read so far from a very large revision as a fragment (a partial message). The
+ * last event is kept for the next message, so that the revision's final message is never empty.
  */
 static void queue_fragment(struct reader *reader, uint64_t revision)
 {
@@ -222,10 +222,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history that is not the last page. If the page completes at least one revision,
- * the events of the complete revisions are queued for sending. An incomplete revision at the end is
- * then read again later. If the page completes no revision, the reader continues with the next
- * page.
+ * Handles a page of history when more pages follow. If the reader now has at least one complete
+ * revision, queues the complete revisions for sending. Any partial revision after them is read
+ * again later. If no revision is complete yet, the reader continues with the next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -270,9 +269,9 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * The watch requested previous values, and compaction has removed one of them, so report the
-     * compaction. This can happen although the event itself is readable: compaction keeps the
-     * events at the compact revision, but not their previous values.
+     * Report a compaction if the watch requested a previous value that has been compacted. The
+     * event itself can still be readable, because compaction keeps the events at the compact
+     * revision but not their previous values.
      */
     if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
         on_compacted(reader, page->compact_revision + 1);
@@ -299,12 +298,12 @@ static bool is_large(const struct reader *reader)
 }
 
 /*
- * Returns true if a history reader may read another page for its watch. A reader with a large
- * message must meet two conditions: no other reader is building a large message, and unsent output
- * is within its limit.
+ * Returns true if a history reader is allowed to read another page. A reader with a small message
+ * always is. A reader with a large message must wait while another reader is building one, or while
+ * there is too much unsent output.
  *
- * Messages queued for the reader's own stream do not count toward that limit. They might be held
- * back until the reader's last fragment is sent, so waiting for them could deadlock.
+ * Messages queued for the reader's own stream do not count as unsent output here. They might be
+ * waiting for this reader's last fragment, so counting them could cause a deadlock.
  */
 static bool may_continue(const struct reader *reader)
 {

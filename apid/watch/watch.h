@@ -1,17 +1,16 @@
 /*
  * Watch hub: delivers key changes to clients, in order and without gaps.
  *
- * The hub reads committed events once, page by page, and dispatches each event to the watches that
- * match its key. Watches on other keys add no cost to a write. A stream is one client connection
- * and can have any number of watches.
+ * The hub reads each committed event once and passes it to the watches that match its key. Watches
+ * on other keys add no cost. The hub remembers the next event to read, so watches survive a restart
+ * of raftd or storaged.
  *
- * A watch that starts at an old revision, or whose client reads slowly, becomes unsynced. It then
- * reads from history by itself and does not delay other watches. The hub tracks its own position in
- * history, so watches survive a restart of raftd or storaged.
+ * A watch falls behind if it starts at an old revision or if its client reads slowly. Such a watch
+ * is called unsynced. It catches up from history by itself and does not delay other watches.
  *
- * The hub is independent of the API front end (REST or etcd v3). The front end allocates each
- * struct watch_stream and receives events through struct watch_calls. All notification callbacks
- * except on_ready run from watch_send().
+ * A stream is one client connection and can have any number of watches. The API front end (REST or
+ * etcd v3) allocates each struct watch_stream, and receives events through the callbacks in struct
+ * watch_calls. All of those callbacks except on_ready run from watch_send().
  */
 #ifndef METASTORE_APID_WATCH_WATCH_H
 #define METASTORE_APID_WATCH_WATCH_H
@@ -107,8 +106,8 @@ struct watch_stream {
     void *ctx;
     enum watch_interval_kind interval;
     /*
-     * If true, the stream is ended when this member stops being able to serve current data. The
-     * etcd v3 API does not need this flag, because it ends its own calls in that case.
+     * If true, the hub ends the stream when this member can no longer serve current data. The etcd
+     * v3 API leaves this flag false, because it ends such streams itself.
      */
     bool ends_in_outage;
     /* ---- private to the hub ---- */
@@ -125,9 +124,9 @@ struct watch_stream {
     /* The stream's messages that are being built or are ready to send. */
     struct ms_queue messages;
     /*
-     * is_fragmented is true while a revision is being sent in fragments to the watch fragmented_id.
-     * Until the last fragment is sent, the messages of other watches wait in `deferred`, because
-     * etcd's client discards a message that arrives between fragments.
+     * True while a revision is being sent in fragments to the watch whose id is fragmented_id.
+     * Meanwhile, messages for the stream's other watches wait in `deferred`. etcd's client would
+     * discard them if they arrived between two fragments.
      */
     bool is_fragmented;
     int64_t fragmented_id;
@@ -153,9 +152,9 @@ void watch_stream_fini(struct watch_stream *stream);
 void watch_stream_drained(struct watch_stream *stream);
 
 /*
- * Requests a progress notification for the whole stream. Once every watch of the stream is synced
- * (up to date), on_progress is called with WATCH_ALL. The request is dropped if any watch starts
- * beyond the next revision to be dispatched.
+ * Requests a progress notification for the whole stream. on_progress is called with WATCH_ALL once
+ * all of the stream's watches have caught up. No notification is sent if one of the watches starts
+ * after the next revision to be dispatched.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 

@@ -34,8 +34,8 @@ void watches_init(struct watch_hub *hub)
     ms_hash_table_init(&hub->by_key, hash_by_key);
     ms_hash_table_init(&hub->by_id, hash_by_id);
     /*
-     * The interval tree needs a seed that clients cannot guess. The hash table's hash function has
-     * a secret key, so any hash value can serve as that seed.
+     * Seed the interval tree with a value that clients cannot guess. Any hash from the hash table
+     * will do, because its hash function uses a secret key.
      */
     interval_tree_init(&hub->ranges, ms_hash_table_hash(&hub->by_id, "", 0));
 }

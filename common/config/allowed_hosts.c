@@ -91,9 +91,8 @@ bool ms_allowed_hosts_match(const char *list, const char *authority, size_t auth
     size_t host_bytes = 0;
 
     /*
-     * Always allow an IP address: a host that is in brackets or consists of digits and dots. A
-     * browser never looks up such a host in DNS (WHATWG URL 3.5, "Host parsing"), so it cannot be
-     * used for DNS rebinding.
+     * Always allow an IP address, because DNS rebinding needs a DNS lookup. Browsers never look up
+     * a host that is in brackets or consists of digits and dots (WHATWG URL 3.5, "Host parsing").
      */
     if (authority_bytes > 0 && authority[0] == '[') {
         return true;

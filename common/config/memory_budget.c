@@ -73,8 +73,9 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     }
     if (config->cgroup_limit_bytes != 0) {
         /*
-         * file_bytes is the normal size limit of the memory engine's files. The same amount again
-         * is reserved for installing a snapshot, or for old pages that readers still use.
+         * The memory engine's files normally use at most file_bytes. Twice that amount is budgeted,
+         * because the files need extra space to install a snapshot, or to keep old pages for
+         * readers.
          */
         const uint64_t file_bytes = all / 3;
 

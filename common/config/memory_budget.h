@@ -1,10 +1,9 @@
 /*
  * Divides the memory limit of the node's cgroup among the storage engine, the caches and the
- * buffers.
+ * buffers. The total must stay within that limit, or the kernel kills a worker.
  *
- * Each component gets a fraction of the limit, but never more than it would use on a node without a
- * limit. Together, the fractions stay within the limit, because the kernel kills a worker if total
- * usage exceeds the limit.
+ * Each component gets a fraction of the limit, capped at the amount that it would use without a
+ * limit.
  */
 #ifndef METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H
 #define METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H

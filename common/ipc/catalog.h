@@ -254,18 +254,18 @@ struct ms_log_durable {
 };
 
 /*
- * LOG_CONF: durably records the membership that results from applying the entry at `index`. The
- * payload is that membership (common/conf_state.h). The message has a sequence number and is
- * acknowledged like LOG_APPEND. raftd waits for the acknowledgment before it sends the entry to the
- * state machine. Every applied membership is therefore recorded in the log, where a rebuild of the
- * state machine can find it.
+ * LOG_CONF: durably records the membership that results from the configuration change at `index`.
+ * The payload is that membership (common/conf_state.h). The message has a sequence number and is
+ * acknowledged like LOG_APPEND.
  *
- * The record is discarded if a later LOG_APPEND overwrites the entry at `index`. Two rules apply:
+ * raftd waits for the acknowledgment before it sends the entry to the state machine. If the state
+ * machine is later rebuilt, every membership that it applied can thus be found in the Raft log.
  *
- *   - Only a committed configuration change gets a record. The index of the newest record is
- *     therefore a lower bound on the commit index.
- *   - Every committed configuration change gets a record, even one that has no effect. Therefore
- *     no configuration change after the newest record has been applied yet.
+ * Only committed changes are recorded, so the commit index is at least the index of the newest
+ * record. Every change is recorded before it is applied, even a change that has no effect. No
+ * change after the newest record can therefore have been applied.
+ *
+ * A record is discarded if a later LOG_APPEND overwrites the entry at its index.
  */
 struct ms_log_conf {
     uint64_t seq;
@@ -273,13 +273,14 @@ struct ms_log_conf {
 };
 
 /*
- * LOG_SNAPSHOT: resets the log to start after the snapshot at index and term. SNAP_PROGRESS must
- * have reported that snapshot as complete. The payload is the membership as of index. The reset and
- * the hard state become durable atomically. The message has a sequence number and is acknowledged
- * like LOG_APPEND.
+ * LOG_SNAPSHOT: resets the Raft log to start after the snapshot at `index` and `term`.
+ * SNAP_PROGRESS must have reported that snapshot as complete. The payload is the snapshot's
+ * membership. The reset and the hard state become durable atomically. The message has a sequence
+ * number and is acknowledged like LOG_APPEND.
  *
- * Resending is safe. If the log contains the snapshot's last entry (same index and term), or starts
- * directly after that entry, the later entries are kept (Raft section 7).
+ * The entries after the snapshot are kept if the log contains the snapshot's last entry, with the
+ * same index and term (Raft section 7). They are also kept if the log already starts right after
+ * that entry, so resending the message is safe.
  */
 struct ms_log_snapshot {
     uint64_t seq;
@@ -367,14 +368,15 @@ struct ms_log_entries {
 };
 
 /*
- * LOG_TERMS_READ: requests the indexes at which terms begin in the durable log. The response is
- * LOG_TERMS, whose payload is an array of struct ms_log_term_run, with `count` elements in
- * ascending order.
+ * LOG_TERMS_READ: asks where each term begins in the durable Raft log. The response is LOG_TERMS.
+ * Its payload is an array of `count` runs (struct ms_log_term_run) in ascending order. A run is a
+ * sequence of entries with the same term.
  *
- * A run is a sequence of entries with the same term. The first run starts at first_index - 1, the
- * last compacted entry. Each run extends to the start of the next, and the last run extends to
- * last_index. If there are too many runs or the log is corrupt, the oldest runs are omitted.
- * first_index is then raised, so that the first returned run still starts at first_index - 1.
+ * The first run starts at first_index - 1, which is normally the last compacted entry. Each run
+ * ends where the next one starts, and the last run ends at last_index.
+ *
+ * If there are too many runs or the log is corrupt, the response omits the oldest runs and reports
+ * a correspondingly higher first_index.
  */
 struct ms_log_terms_read {
     uint64_t request;
@@ -409,8 +411,8 @@ struct ms_log_compacted {
  */
 struct ms_internal_proposal {
     /*
-     * 1 if the receiving member proposes the command even if it is a follower or its state has
-     * diverged; used for the checks that compare the members' states
+     * 1 if raftd must propose the command even if this member is a follower or its state has
+     * diverged. Used for the commands that compare the members' states.
      */
     uint32_t from_any_member;
     /*
@@ -438,17 +440,18 @@ struct ms_state_status {
 };
 
 /*
- * SNAP_OPEN: opens the newest snapshot for sending to a follower. Each open snapshot is a session,
- * whose id raftd chooses. Several sessions can be open at once. If no snapshot includes the entry
- * at min_index, storaged first creates a new snapshot. A new member needs this guarantee, because
- * it cannot start from a snapshot taken before it was added.
+ * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses a session id for
+ * each open snapshot, and can have several sessions at once.
  *
- * The response, SNAP_OPENED, describes the snapshot and carries its membership as the payload. The
- * snapshot stays readable until SNAP_CLOSE or until the link closes. While the session is open, the
- * log entries after the snapshot are retained as long as disk space allows.
+ * If no snapshot includes the entry at min_index, storaged first creates one. This is needed for a
+ * new member, which cannot start from a snapshot taken before it was added.
  *
- * The status is MS_OK, MS_ENOENT (no suitable snapshot is available now; retry later) or MS_EFULL
- * (too many open sessions).
+ * The response, SNAP_OPENED, describes the snapshot and has its membership as the payload. Its
+ * status is MS_OK, MS_ENOENT (no suitable snapshot yet; retry later) or MS_EFULL (too many
+ * sessions).
+ *
+ * The snapshot stays readable until SNAP_CLOSE or until the link closes. Until then, storaged also
+ * keeps the log entries after the snapshot, if disk space allows.
  */
 struct ms_snap_open {
     uint64_t session;
@@ -553,14 +556,15 @@ struct ms_snap_abandon {
 };
 
 /*
- * APPLY_SNAPSHOT: replaces the state machine with the snapshot at index. It is sent after
+ * APPLY_SNAPSHOT: replaces the state machine with the snapshot at `index`. raftd sends it after
  * LOG_SNAPSHOT is durable. storaged installs the snapshot, sends STORE_OPENED to the apids, and
- * then responds with APPLY_DONE (applied = index). Until then, storaged handles no other message on
- * this link.
+ * responds with APPLY_DONE (applied = index). Until then, storaged handles no other message on this
+ * link.
  *
- * If raftd or storaged dies before that response, storaged completes the installation by itself.
- * There is therefore never a gap between the applied index in APPLY_STATE and the first entry of
- * the Raft log.
+ * LOG_SNAPSHOT has already discarded the log up to `index`, so the installation must be completed.
+ * If raftd or storaged dies before APPLY_DONE, storaged therefore completes it without a new
+ * request. As a result, APPLY_STATE never reports an applied index that leaves a gap before the
+ * first log entry.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -570,10 +574,12 @@ struct ms_apply_snapshot {
 /* ---- apid <-> storaged --------------------------------------------------------------------- */
 
 /*
- * STORE_OPENED: the first message from storaged on every new link to apid. It is sent again
- * whenever the storage engine's file is replaced. The payload is the path of the directory that
- * holds the memory engine's files. If there is no payload, apid must read through STORE_GET and
- * STORE_READ. Reads that skip ReadIndex must wait until the applied index reaches read_floor.
+ * STORE_OPENED: tells apid how to read the store. It is storaged's first message on every new link
+ * to apid, and is sent again whenever the storage engine's file is replaced.
+ *
+ * The payload is the path of the memory engine's directory. If there is no payload, apid must read
+ * through STORE_GET and STORE_READ. A read that runs without a ReadIndex request must wait until
+ * the applied index reaches read_floor.
  */
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */

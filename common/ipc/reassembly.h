@@ -27,10 +27,11 @@ void ms_reassembly_fini(struct ms_reassembly *reassembly);
  * Appends one part of a payload at `offset`. A part at offset 0 starts a new payload and discards
  * any incomplete payload.
  *
- * Returns MS_EPROTO, without changing the state, if the part is empty, does not directly follow the
- * previous part, or makes the payload exceed MS_REASSEMBLY_BYTES_MAX. Returns MS_ENOMEM if memory
- * ran out for this part or an earlier part. The payload is then discarded, but its remaining parts
- * are still accepted.
+ * Returns MS_EPROTO and changes nothing if the part is empty, does not directly follow the previous
+ * part, or makes the payload exceed MS_REASSEMBLY_BYTES_MAX.
+ *
+ * If memory runs out, the payload is discarded. The caller can still pass its remaining parts. The
+ * failed call and the calls for those parts return MS_ENOMEM.
  */
 int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
                       size_t len_bytes);

@@ -1,13 +1,11 @@
 /*
- * Count cache: remembers how many keys follow each page of a paginated range read.
+ * Count cache: speeds up the key counts of paginated range reads.
  *
- * Each page of a range read reports the number of keys from the start of that page to the end of
- * the range. Counting those keys for every page would take quadratic time. With the cache, the keys
- * are counted only for the first page.
+ * Each page reports how many keys remain in the range, including the page itself. Counting them
+ * again for every page would take quadratic time. With the cache, only the first page counts them.
  *
- * An entry records how many keys a range held at one revision. That fact never changes, so entries
- * are never invalidated. A read at a later revision starts from the cached count, adds the keys
- * created since then, and subtracts the keys deleted.
+ * An entry records how many keys a range held at one revision, so it never becomes invalid. A read
+ * at a later revision adjusts the cached count for the keys created and deleted since then.
  */
 #ifndef METASTORE_COMMON_KV_COUNT_CACHE_H
 #define METASTORE_COMMON_KV_COUNT_CACHE_H
@@ -56,9 +54,9 @@ void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_range_coun
 void ms_count_cache_remove(struct ms_count_cache *cache, const struct ms_range_count *count);
 
 /*
- * Computes the number of keys in `range` at `revision`, by adjusting an earlier count for the
- * changes made since then. Returns MS_ENOENT if those changes are compacted or too many to read in
- * one step. The caller must then count the keys itself. Errors from the reader are passed on.
+ * Computes the number of keys in `range` at `revision`, by applying the changes in history to the
+ * count in `earlier`. Returns MS_ENOENT if those changes have been compacted or are too many to
+ * read in one step. The caller must then count the keys itself. Other errors come from `reader`.
  */
 int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_range *range,
                       const struct ms_range_count *earlier, uint64_t revision, uint64_t *keys);

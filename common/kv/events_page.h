@@ -5,9 +5,9 @@
  *   struct ms_events_page_header
  *   entries, each encoded like a key-value pair in a result (common/kv/result.h)
  *
- * An entry with version 0 is a delete. Events are in revision order. An event can be followed by an
- * extra entry that holds the key's previous version (prev_kv). The extra entry is recognized by its
- * mod revision, which is lower than the event's.
+ * An entry with version 0 is a delete. An event can be followed by an extra entry that holds the
+ * key's previous version (prev_kv). Events are in revision order, so an entry with a lower mod
+ * revision than the preceding event must be such an extra entry.
  */
 #ifndef METASTORE_COMMON_KV_EVENTS_PAGE_H
 #define METASTORE_COMMON_KV_EVENTS_PAGE_H

@@ -10,8 +10,9 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
 }
 
 /*
- * Returns the revision to pass to the underlying ms_kv_reader. If the scanned revision is still the
- * store's current revision, returns 0 (latest), because looking up the latest version is cheaper.
+ * Returns the revision to pass to the underlying ms_kv_reader. That is `wanted` if it is nonzero,
+ * and otherwise the scan's revision. If the scan's revision is still the latest, returns 0 (latest)
+ * instead, which makes lookups cheaper.
  */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {

@@ -40,11 +40,11 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
  * Starts one step of the scan, with a budget of allowed_bytes. Sets *out to the reader to use for
  * that step. That reader holds pointers to `scan` and to the context of `inner`.
  *
- * History reads use up the budget too, but they do not pause when it runs out. Their visitor
+ * history() counts toward the budget, but does not stop when the budget runs out. Its visitor
  * callback must limit how much is read.
  *
  * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
- * errors from `inner` are passed on.
+ * errors come from `inner`.
  */
 int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_kv_reader *inner,
                               size_t allowed_bytes, struct ms_kv_reader *out);

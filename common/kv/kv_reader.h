@@ -28,9 +28,9 @@ struct ms_kv_reader {
     int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                    void *visit_ctx);
     /*
-     * Accounts for work other than reading the store, such as sorting. cost_bytes is the number of
-     * bytes that would take as long to read. Returns MS_EAGAIN if the caller must pause before
-     * doing the work. This callback is NULL if the reader never pauses.
+     * Counts work other than reading, such as sorting, toward the reader's byte budget. cost_bytes
+     * expresses that work as an equivalent number of bytes read. Returns MS_EAGAIN if the caller
+     * must pause before doing the work. This callback is NULL if the reader never pauses.
      */
     int (*charge)(void *ctx, size_t cost_bytes);
     void *ctx;

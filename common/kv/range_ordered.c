@@ -6,9 +6,9 @@
 #include "common/kv/range_private.h"
 
 /*
- * Number of keys at the start of a page that are looked up in the count cache. A cached count
- * starts at the key that follows the previous page. That key is normally the first key of the new
- * page. It is the second key if the client starts the new page with the previous page's last key.
+ * The first this many keys of a page are looked up in the count cache. The cache stores a count
+ * under the first key after the previous page. That key normally starts the new page. It comes
+ * second if the client repeats the previous page's last key.
  */
 #define CACHED_START_KEYS 2
 

@@ -3,17 +3,17 @@
 #define STEP_BYTES ((size_t)512 << 10)
 
 /*
- * Limits on the bytes scanned in the first attempt at a read. If the read exceeds the limit, that
- * work is wasted, and the read is queued to run in several steps. To waste less under load, the
- * smaller limit applies while at least BUSY_QUEUE_LENGTH reads are queued.
+ * Limits on the bytes scanned when a read is first tried in a single step. A read that exceeds the
+ * limit is queued and starts over, so the first try is wasted. The smaller limit applies while at
+ * least BUSY_QUEUE_LENGTH reads are queued, to waste less work under load.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * Limits the memory that queued reads use. Together, all reads except the oldest are allowed
- * 1/HELD_SHARE of the maximum result size. When they reach that amount, only the oldest read runs.
+ * Limits the memory of queued reads. If the reads other than the oldest together hold 1/HELD_SHARE
+ * of the maximum result size, they pause, and only the oldest read runs.
  */
 #define HELD_SHARE 4
 

@@ -3,9 +3,8 @@
  *
  * As in etcd, a revocation list is trusted without verification, because the operator installed it.
  *
- * This file checks for revoked certificates itself, because OpenSSL's check has two drawbacks. It
- * rejects every client if a list is out of date or a CA has no list. It also cannot recheck an
- * established connection.
+ * This file does its own check for revoked certificates. OpenSSL's check would reject every client
+ * if a list is out of date or a CA has no list, and it cannot recheck an established connection.
  */
 #include "common/tls/context.h"
 

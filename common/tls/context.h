@@ -33,15 +33,15 @@ int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **ou
                           struct ms_err *err);
 
 /*
- * Returns the validity of the item that expires first in one file of the context. The items are
- * certificates or revocation lists. Returns all zeros if the file has no item that expires.
+ * Returns the validity period of the certificate or revocation list that expires first in the given
+ * file. Returns all zeros if nothing in that file expires.
  */
 struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_file file);
 
 /*
- * Checks a connection that was established with an older context against the CAs and revocation
- * lists of `context`. Returns NULL if the other side is still trusted, and otherwise a static
- * string with the reason. Expiry is not checked.
+ * Checks whether the peer of an existing connection is still trusted by the CAs and revocation
+ * lists of a newer `context`. Returns NULL if so, and otherwise a static string with the reason.
+ * Expiry is not checked.
  */
 const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection);
 

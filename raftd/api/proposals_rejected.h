@@ -1,6 +1,6 @@
 /*
  * Codec for the PEERS_CONTROL_PROPOSALS_REJECTED control message, which lists forwarded proposals
- * that the receiving node did not accept.
+ * that a node did not accept.
  *
  *   offset size (little-endian)
  *        0    1  format, PROPOSALS_REJECTED_FORMAT
@@ -10,7 +10,7 @@
  *        8   16  per operation: client id (8 bytes), sequence number (8 bytes)
  *
  * If a retry could succeed, the reason is MS_REJECTED_RETRY_LATER and a PROPOSALS_LOST message
- * follows.
+ * follows to trigger the retry.
  */
 #ifndef METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
 #define METASTORE_RAFTD_API_PROPOSALS_REJECTED_H
@@ -35,9 +35,9 @@ struct proposals_rejected {
 };
 
 /*
- * Copies the operation ids of the entries into *rejected, starting at array index *pos, until
- * *rejected is full. Advances *pos past those entries. Entries without a client operation are
- * skipped. Returns false if no id was found.
+ * Fills *rejected with as many operation ids as fit, taken from the entries starting at array index
+ * *pos. Advances *pos past the entries that it read. Skips entries that have no client operation.
+ * Returns false if no id was found.
  */
 bool proposals_rejected_fill(struct proposals_rejected *rejected, const struct raft_slice *entries,
                              size_t *pos);

@@ -4,8 +4,8 @@
  * Reads that arrive together share one ReadIndex request to the Raft core. Requests are resent when
  * the leader changes, because their responses might have been lost.
  *
- * The result of a request also completes the reads of all earlier requests. This is safe because
- * read indexes never decrease: the later index covers every write that the earlier reads must see.
+ * A response also completes the reads that wait for earlier requests. Read indexes never decrease,
+ * so the later index covers every write that those reads must see.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H

@@ -301,9 +301,9 @@ static int apply_each(struct tracker *tracker, raft_index last_index, enum raft_
 }
 
 /*
- * Restores the incoming half of a stored joint configuration. Entering a joint configuration copies
- * the outgoing voters into the incoming set, so this function first removes those copies. It then
- * adds the stored incoming voters, learners and future learners (learners_next).
+ * Restores the incoming half of a stored joint configuration. The incoming voter set starts as a
+ * copy of the outgoing set, so this function empties it first. It then adds the stored voters,
+ * learners and future learners (learners_next).
  */
 static int enter_incoming(struct tracker *tracker, raft_index last_index,
                           const struct raft_conf_state *conf, const char **reason)

@@ -164,8 +164,8 @@ int raft_conf_change_to_entry(const struct raft_alloc *alloc, const struct raft_
     int rc = raft_conf_change_encode(change, NULL, 0, &entry.len_bytes);
 
     /*
-     * MS_ERANGE is expected, because no output buffer was given. It means that the configuration
-     * change is valid and that len_bytes is its encoded size.
+     * The call had no output buffer, so MS_ERANGE means success: the configuration change is valid,
+     * and len_bytes is its encoded size.
      */
     if (rc == MS_ERANGE) {
         rc = raft_buffer_create(alloc, entry.len_bytes, &entry.owner, &bytes);

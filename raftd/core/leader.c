@@ -141,11 +141,10 @@ static void append_rejected(struct raft *raft, struct progress *progress,
              raft->id, message->reject_hint, message->log_term, message->from, message->index);
     if (message->log_term > 0) {
         /*
-         * The peer's rejection contains a hint: a log index, and the term of the peer's entry at
-         * that index (log_term). Terms never decrease along a log, so the peer has no term above
-         * log_term up to that index. The leader's entries with a higher term therefore cannot
-         * match, and the next probe skips them. As a result, at most one probe per term is needed
-         * (Raft 5.3).
+         * Choose where to probe next. The rejection names an entry in the peer's log by its index
+         * (the hint) and term (log_term). Terms never decrease along a log, so none of the peer's
+         * earlier entries has a higher term. Skip the leader's entries with a higher term, because
+         * they cannot match. This needs at most one probe per term (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -194,8 +193,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore an acknowledgment that does not advance the match index. The exception is a peer in
-     * the probe state that confirms its current match index.
+     * Ignore an acknowledgment that does not advance the match index, unless it confirms the match
+     * index of a peer that is being probed.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -330,7 +329,7 @@ static void unreachable(struct raft *raft, struct progress *progress)
 {
     char buffer[PROGRESS_TEXT_MAX];
 
-    /* The pipelined MsgApps were probably lost, so go back to probing. */
+    /* The peer is unreachable, so the MsgApps in flight were probably lost. Go back to probing. */
     if (progress->state == RAFT_PROGRESS_REPLICATE) {
         progress_become_probe(progress);
     }

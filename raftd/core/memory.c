@@ -220,12 +220,11 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * A message array with its capacity stored just before the items. message_list.items points to the
- * items.
+ * A message array with its capacity stored just before the items.
  *
- * The array moves between owners: the message queue, a struct raft_ready, and a message's list of
- * responses. Only the pointer to the items is handed over. From that pointer, any owner can find
- * the capacity that it needs to grow or free the array.
+ * The message queue, struct raft_ready and a message's list of responses hand such arrays to each
+ * other as a plain pointer to the items. This layout lets the new owner find the capacity, which it
+ * needs to grow or free the array.
  */
 struct message_array {
     size_t capacity;

@@ -71,10 +71,10 @@ struct progress {
      */
     uint64_t read_acked;
     /*
-     * Distinguishes this member from an earlier member with the same id. The session number changes
-     * when a member is removed and added again. The leader ignores responses that carry an old
-     * number, because the member might have lost its log since it sent them. The number is 0 for a
-     * member that has been in the configuration since the term began.
+     * Session number of the member, which changes when the member is removed and added again. The
+     * leader ignores responses with an old number, because the member might have lost its log since
+     * sending them. The number is 0 for a member that has been in the configuration since the term
+     * began.
      */
     uint64_t session;
     struct inflights inflights;
@@ -103,9 +103,9 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending the commit index `commit` could advance the member's commit index. That
- * requires `commit` to be above the value last sent (sent_commit), and the member to have been sent
- * entries beyond that value.
+ * Returns true if sending `commit` could advance the member's commit index. Both `commit` and the
+ * index of the last entry sent to the member must be above the last commit index sent
+ * (sent_commit).
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

@@ -463,16 +463,14 @@ struct raft_options {
     bool disable_conf_change_validation;
     bool disable_proposal_forwarding;
     /*
-     * If true, a follower is allowed to vote for its current leader at any time, so a restarted
-     * leader can be reelected immediately. Normally a follower ignores all vote requests while the
-     * leader's lease is valid. With this option, a leader must give up its lease before it
-     * campaigns.
+     * Normally a follower ignores all vote requests while its leader's lease is valid. If this
+     * option is true, requests from that leader are exempt, so a restarted leader can be reelected
+     * immediately. A leader must then give up its lease before it campaigns.
      */
     bool leader_may_recampaign;
     /*
-     * Disables the rules that this core has and etcd-io/raft lacks. Only for tests that compare the
-     * two implementations message by message. These extra rules prevent loss of liveness, two
-     * leaders in one term, and lost or missed commits:
+     * If true, the core behaves like etcd-io/raft, so that tests can compare the two message by
+     * message. Never use it otherwise, because it disables these rules for safety and liveness:
      *
      *   - Vote messages carry the sender's commit index.
      *   - A candidate becomes leader only after its own vote is durable.
@@ -516,8 +514,8 @@ struct raft;
  */
 int raft_create(const struct raft_options *options, struct raft **out);
 /*
- * Frees the node. Accepts NULL. A struct raft_ready that the node returned stays valid as long as
- * the allocator exists. So do the messages taken from that struct.
+ * Frees the node. Accepts NULL. Any struct raft_ready from this node, and any message taken from
+ * it, stays valid as long as the allocator exists.
  */
 void raft_destroy(struct raft *raft);
 
@@ -531,10 +529,10 @@ int raft_campaign(struct raft *raft);
 /*
  * Allows or forbids campaigning. Campaigning is allowed by default.
  *
- * Forbid campaigning on a new node that reuses the id of a lost member. While the new node replays
- * the log, it applies old configurations in which its id stands for the lost member. If that member
- * was the only voter, the new node could elect itself. Allow campaigning again once the
- * configuration no longer refers to the lost member.
+ * Forbid it while a new node that reuses the id of a former member is replaying the log. The old
+ * configurations in the log list that id, so the new node would take itself for the former member.
+ * If that member was the only voter, the new node could elect itself. Allow campaigning again once
+ * the configuration no longer refers to the former member.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 

@@ -288,9 +288,9 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
     /*
-     * Pause applying entries when they reach max_applying_bytes. Also pause if the slice ends
-     * before the last committed entry, which means that the next entry would have exceeded
-     * max_applying_bytes.
+     * Stop handing out entries to apply once max_applying_bytes is reached. The limit also counts
+     * as reached if the slice ends before the last committed entry, because the next entry did not
+     * fit.
      */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);

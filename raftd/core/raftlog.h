@@ -29,8 +29,8 @@ struct raftlog {
     uint64_t max_applying_bytes;
     uint64_t applying_bytes;
     /*
-     * True while no further entries are passed to the state machine, because the entries already
-     * passed have reached max_applying_bytes.
+     * True if the entries being applied have reached max_applying_bytes. No more entries are then
+     * passed to the state machine.
      */
     bool applying_paused;
     bool applying_fetch; /* True while waiting for storage to load the next committed entries. */

@@ -97,10 +97,10 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * Acknowledge the last entry of the log, even if that entry belongs to an earlier write. Writes
-     * complete in order, so the whole log is durable when this write completes. A new leader could
-     * overwrite the entry in the meantime, but then the term changes and step_lower_term() ignores
-     * the response.
+     * Acknowledge the last entry of the log, even if an earlier write contains that entry. Writes
+     * complete in order, so the entry is durable when this write completes. If a new leader
+     * overwrites the entry first, the term changes, and step_lower_term() ignores this
+     * acknowledgment.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);

@@ -103,8 +103,8 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
         return;
     }
     /*
-     * Existing slices might reference the truncated entries, so the current entry array must not be
-     * overwritten. Copy the remaining entries to the spare array instead.
+     * Slices might still point to the entries being truncated, so do not overwrite them. Copy the
+     * entries that stay to the spare array instead.
      */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);

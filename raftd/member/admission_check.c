@@ -10,10 +10,8 @@
 #include "raftd/member/admission_private.h"
 
 /*
- * Grace period for which a removed member's existing connections stay open, so that the member can
- * still receive the log entry that removes it. Without the grace period, those connections would be
- * closed right after the membership change. New connections from a removed member get no grace
- * period.
+ * Time for which a removed member's existing connections stay open, so that the member can still
+ * receive the log entry that removes it. New connections from that member are rejected at once.
  */
 #define REMOVAL_GRACE_MS 50u
 
@@ -121,10 +119,9 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 /*
  * Validates a peer that is not in this node's membership.
  *
- * A joining node sends cluster id 0 until it has applied the log entry that adds it to the cluster.
- * A peer with a nonzero cluster id has therefore been a member. If the peer's membership is newer
- * than this node's, the peer was added recently and is admitted. If it is older, the peer has been
- * removed.
+ * A peer that sends cluster id 0 is still joining. Any other peer has been a member at some point.
+ * If its membership is newer than this node's, it was added recently and is admitted. If its
+ * membership is older, it has been removed.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

@@ -336,9 +336,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * An entry from a later term has been applied, but the requested change has not. The old
-         * leader's proposal would have come before that entry, so it is lost. The request can be
-         * sent again without the risk of running twice.
+         * The requested change is lost: it would precede any entry of a later term, and such an
+         * entry has now been applied. The request can therefore be sent again without running
+         * twice.
          */
         request->sent_term = 0;
         request->retry_at = now;
@@ -457,9 +457,9 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * After a new term begins or a membership change is applied, the core accepts another change.
-     * Check right away for data directory ids that the membership lacks. Until a member's data
-     * directory id is recorded, nobody can detect that the directory was replaced.
+     * The core accepts a new membership change now, because a term has begun or the previous change
+     * was applied. Record any missing data directory ids right away. Until a member's id is
+     * recorded, a replaced directory cannot be detected.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

@@ -3,12 +3,12 @@
  * entries.
  *
  * The leader sends an update to every follower whenever an entry commits. If a MsgApp with new
- * entries follows during the delay, it carries the commit index, and the update becomes
- * unnecessary. That saves one message, one response and two wakeups per follower.
+ * entries follows during the delay, it carries the commit index and replaces the update. That saves
+ * one message, one response and two wakeups per follower.
  *
- * An update is delayed until another message is sent to that follower or until delay_ms has passed.
- * A follower needs an update promptly only if one of its own clients proposed the entry. Losing an
- * update is harmless, because heartbeats repeat the commit index.
+ * An update waits until another message is sent to that follower, or for at most delay_ms. Only a
+ * follower whose own client proposed the entry needs the update promptly. Losing an update is
+ * harmless, because heartbeats repeat the commit index.
  *
  * This module reads no clock and performs no I/O. Use it only from the node's thread.
  */
@@ -27,8 +27,8 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * While this is nonzero, commit index updates to this follower are sent without delay. Delaying
-     * resumes once the follower has been sent a commit index of at least this value.
+     * Commit index updates to this follower are not delayed until one with at least this index has
+     * been sent. 0 if no update is urgent.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
@@ -64,11 +64,12 @@ void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer,
 /*
  * Decides whether to delay an outgoing message. Call this function for every message to a peer.
  *
- * Returns true if the message is delayed. The coalescer then owns the message.
- * commit_coalescer_next() returns it later, unless a newer message supersedes it.
+ * Returns true if the coalescer has taken the message. commit_coalescer_next() returns it later,
+ * unless a newer message supersedes it.
  *
- * Returns false if the caller must send the message now. If before->to is not RAFT_NONE, *before is
- * an update that was delayed earlier. The caller owns that update and must send it first.
+ * Returns false if the caller must send the message now. In that case, *before can hold a
+ * previously delayed update, which the caller then owns and must send first. before->to is
+ * RAFT_NONE if there is no such update.
  */
 bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_message *message,
                            struct ms_instant now, struct raft_message *before);

@@ -10,9 +10,9 @@
  *        6    2  flags: bit 0 means encrypted
  *        8   32  ephemeral X25519 public key if encrypted, otherwise zero
  *
- * The connection uses the highest version that both sides support. Builds that predate version
- * negotiation are rejected. They skip log entries that they do not understand, so their state could
- * diverge. Such a build sends 2 as its highest version and 0 as its lowest.
+ * The connection uses the highest version that both sides support. Old builds without version
+ * negotiation send 2 and 0 in the two version fields. They are rejected because they skip log
+ * entries that they do not understand.
  *
  * On an encrypted connection, both sides derive one key per direction from the key exchange, both
  * preambles and the cluster key. A node without the cluster key can neither decrypt nor forge

@@ -1,10 +1,9 @@
 /*
  * Exponential backoff between failed snapshot transfers to a member.
  *
- * The Raft core resends a snapshot as soon as it is told that a transfer failed. The only way to
- * delay the retry is therefore to tell the core later. The first failure is reported immediately.
- * For later failures, the delay doubles each time, up to a maximum. This module only computes the
- * delays. The caller supplies the current time and reports the failures to the core.
+ * The Raft core resends a snapshot as soon as it learns that a transfer failed, so the caller
+ * delays the retry by reporting the failure late. This module computes that delay. It is zero for
+ * the first failure, and then doubles with each failure, up to a maximum.
  */
 #ifndef METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
 #define METASTORE_RAFTD_SNAPSHOT_BACKOFF_H
@@ -54,8 +53,8 @@ struct snapshot_backoff_decision {
 
 /*
  * Records a failed transfer and returns how to handle it. start_offset is the file offset at which
- * the transfer started, or 0 if it never started. If start_offset is higher than in the previous
- * attempt, that attempt delivered some data, so the backoff is reset.
+ * the transfer started, or 0 if it never started. The backoff is reset if start_offset has grown
+ * since the previous attempt, because that shows progress.
  */
 struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff *backoff,
                                                          node_id peer, uint64_t start_offset,

@@ -82,8 +82,8 @@ static int reserve(struct entry_store *store, size_t extra)
         capacity *= 2;
     }
     /*
-     * Keep the array at most half full after its entries are moved to the front. Moves are then
-     * rare, so their amortized cost per entry is constant.
+     * Grow the array so that it is at most half full after its entries are moved to the front. This
+     * keeps moves rare, so that their amortized cost per entry is constant.
      */
     if (capacity > store->capacity) {
         grown = calloc(capacity, sizeof(*grown));

@@ -107,9 +107,8 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
         return MS_EPROTO;
     }
     /*
-     * A run is a range of entries with the same term. One of the runs from storaged overlaps the
-     * first run that is already known, so merge those two. Then prepend the older runs from
-     * storaged.
+     * Prepend the older runs from storaged. A run is a range of entries with the same term. The run
+     * that overlaps the first known run is merged with it.
      */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));

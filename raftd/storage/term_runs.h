@@ -1,13 +1,12 @@
 /*
  * Run-length encoding of the terms of entries that are no longer in raftd's memory.
  *
- * The Raft core can wait for an entry to be fetched from storaged, but it cannot wait for an
- * entry's term. The terms therefore stay in memory. Terms change only with elections, so it is
- * enough to store the index at which each term starts.
+ * The Raft core needs an entry's term immediately, so terms cannot be fetched from storaged on
+ * demand. Terms change rarely, so this module stores only the index at which each run starts. A run
+ * is a range of entries with the same term.
  *
- * A run is a range of entries with the same term. Invariant: the runs increase in both index and
- * term. The first run starts at the oldest known index. Each run ends just before the next one, and
- * the last run ends at last_index.
+ * Invariant: the runs increase in both index and term. The first run starts at the oldest known
+ * index. Each run ends just before the next one, and the last run ends at last_index.
  */
 #ifndef METASTORE_RAFTD_STORAGE_TERM_RUNS_H
 #define METASTORE_RAFTD_STORAGE_TERM_RUNS_H

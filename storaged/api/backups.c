@@ -41,8 +41,8 @@ static struct api_backup *find_by_snapshot_request(struct api_backups *backups,
 }
 
 /*
- * Ends a backup. If the backup's snapshot request is still pending, the backup's array slot stays
- * occupied until that request completes, because the request cannot be canceled.
+ * Ends a backup. A pending snapshot request cannot be canceled, so the backup's array slot stays
+ * occupied until that request completes.
  */
 static void end_backup(struct api_backup *backup)
 {

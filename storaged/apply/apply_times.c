@@ -21,9 +21,8 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term)
 }
 
 /*
- * Returns the sample to overwrite next. Samples are grouped in levels, and each level is written
- * half as often as the previous level: level 0 receives every second sample, level 1 every fourth
- * sample, and so on.
+ * Returns the sample to overwrite next. The samples are divided into levels. Level 0 receives half
+ * of all writes, level 1 a quarter, and so on, so higher levels reach further back in time.
  */
 static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {
@@ -46,9 +45,8 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
     /*
-     * Write the sample's time before its log index. If storaged is killed between the two writes,
-     * the sample pairs the old index with the new time. That is still valid, because the old index
-     * had been applied by the new time.
+     * Write the sample's time before its log index. If storaged is killed in between, the sample
+     * says that the old index had been applied by the new time, which is still true.
      */
     sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;

@@ -2,13 +2,13 @@
  * Apply times: records how long ago each log index was applied, in shared memory that survives a
  * restart of storaged.
  *
- * storaged uses these ages to restore its lease timers after a restart within the same leadership
+ * storaged uses these ages to restore its lease timers if it restarts within the same leadership
  * term. Each lease stores the log index of its last renewal, so the age of that index is the time
  * since the renewal. Ages are underestimated by a few percent, so a lease can expire late but never
  * early.
  *
- * Clients cannot renew leases while storaged is down. An outage therefore adds at most
- * APPLY_TIMES_GAP_MAX_MS to an age, however long it lasts.
+ * Clients cannot renew leases while storaged is down, so an outage of any length counts as at most
+ * APPLY_TIMES_GAP_MAX_MS.
  */
 #ifndef METASTORE_STORAGED_APPLY_APPLY_TIMES_H
 #define METASTORE_STORAGED_APPLY_APPLY_TIMES_H
@@ -26,8 +26,8 @@
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
- * A gap between two calls of apply_times_record() counts as at most this long. Clients cannot renew
- * their leases while storaged is down, so the downtime must not count against those leases.
+ * Maximum time that a gap between two calls of apply_times_record() adds to the age of a lease.
+ * This keeps leases from expiring because storaged was down and could not renew them.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
@@ -37,9 +37,9 @@ struct apply_times_sample {
 };
 
 /*
- * Samples of the times at which log indexes were applied. Initially zeroed. The writer can be
- * killed at any instruction, and the data then stays valid only if the fields were written in
- * program order. The fields are atomic to guarantee that order.
+ * Samples of the times at which log indexes were applied. Initially zeroed. The fields are atomic
+ * so that they are written in program order, which keeps the data valid if the writer is killed
+ * midway.
  */
 struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */

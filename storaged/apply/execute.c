@@ -118,8 +118,9 @@ static int delete_collected(struct execution *execution, const struct key_batch 
 }
 
 /*
- * Deletes the keys within bounds that key_batch selects, as of the last engine commit. The keys are
- * collected and deleted one buffer at a time, so that memory use is bounded.
+ * Deletes the keys within `bounds` that key_batch selects. The scan sees the state as of the last
+ * engine commit. Keys are collected and deleted one buffer at a time, so that memory use is
+ * bounded.
  */
 static int delete_selected(struct execution *execution, struct ms_scan bounds,
                            struct key_batch *key_batch)
@@ -148,8 +149,8 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
 }
 
 /*
- * Deletes the keys in a range. The operation's own puts need not be considered, because a valid
- * operation never puts a key in a range that it deletes.
+ * Deletes the stored keys in a range. The same operation cannot have put a key in that range,
+ * because such an operation is invalid.
  */
 static int delete_range(struct execution *execution, const struct apply_effect *effect,
                         size_t earlier_effects)

@@ -189,9 +189,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * Base memory limit for sorting the keys of a revoked lease. If the keys do not fit, the store is
- * scanned for them instead. Such a scan costs more in a larger store, so the limit grows by one
- * byte for each key in the store.
+ * Base memory limit for sorting the keys of a revoked lease. The actual limit adds one byte per key
+ * in the store. Keys that do not fit must be found by scanning the store, so a larger store
+ * justifies more memory.
  */
 #define SORT_BYTES ((size_t)4 << 20)
 
@@ -205,9 +205,10 @@ struct attached {
 
 /*
  * The keys of a lease that is being revoked. They must be deleted in key order, but the engine
- * lists them in the order in which they were attached. They are normally copied and sorted. If the
- * copy would exceed bytes_max, only their number and the lowest key are kept. The keys are then
- * found by scanning the store from that lowest key.
+ * lists them in the order in which they were attached, so they are copied and sorted.
+ *
+ * If the copy would exceed bytes_max, only the number of keys and the lowest key are kept. The keys
+ * are then found by scanning the store from that key.
  */
 struct attached_keys {
     struct attached *items;

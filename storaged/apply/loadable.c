@@ -16,7 +16,10 @@ struct records_engine {
     struct engine_snapshot *snapshot;
 };
 
-/* Hides the leases, because a second lease table could take a large part of the node's memory. */
+/*
+ * Reads the snapshot's records but skips the leases, which check_record() validates instead.
+ * Loading them into a second lease table could take a large part of the node's memory.
+ */
 static int read_records(struct engine *base, const struct engine_record_range *range,
                         engine_record_visitor *visit, void *ctx, struct ms_err *err)
 {
@@ -67,7 +70,10 @@ int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot
         rc = apply_create(&records.base, &apply, err);
     }
     apply_destroy(apply);
-    /* This build is running the state, so a version that it does not support is corruption. */
+    /*
+     * The snapshot comes from a state that this build is already running. An unsupported cluster
+     * version can therefore only mean corruption.
+     */
     return rc == MS_EVERSION
                ? ms_err_set(err, MS_ECORRUPT, 0, "the cluster version record is invalid")
                : rc;

@@ -5,24 +5,24 @@
 #include "storaged/apply/private.h"
 
 /*
- * 2020-01-01 in Unix milliseconds. After a restore from a backup, the first term is the number of
- * milliseconds since this date, and the first revision is derived from that term. A recent date
- * keeps both numbers below 2^53 for a long time.
+ * 2020-01-01 in Unix milliseconds. After a restore from a backup, the first Raft term is the number
+ * of milliseconds since this date, and the first revision is a multiple of that term. Counting from
+ * a recent date keeps both numbers below 2^53 for a long time.
  */
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * The first term after a restore from a backup encodes the time of the restore. Only terms between
- * TERM_MIN and TERM_MAX are interpreted as times. TERM_MIN corresponds to the start of 2025, and
- * TERM_MAX keeps the derived revision from overflowing.
+ * After a restore from a backup, the first Raft term is a timestamp. A term counts as a timestamp
+ * only if it is between TERM_MIN and TERM_MAX. TERM_MIN is the start of 2025. TERM_MAX keeps the
+ * revision, a multiple of the term, from overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
- * One day in milliseconds. The first term after a restore is normally the current time. If the
- * backup's last term is itself a time and the clock is behind it, the first term is instead the
- * backup's last term plus this amount.
+ * One day in milliseconds. After a restore from a backup, the first Raft term is normally the
+ * current time. If the backup's last term is a timestamp that is ahead of the clock, the first term
+ * is that timestamp plus this amount.
  */
 #define TERM_STEP UINT64_C(86400000)
 

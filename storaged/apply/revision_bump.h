@@ -1,32 +1,30 @@
 /*
  * Revision bump: ensures that a restored cluster never reuses a revision.
  *
- * A backup does not show which revisions its cluster used later, or whether the backup was restored
- * before. If revisions simply continued from the backup, one revision could refer to two different
- * values. That would break ETags, conditional writes and watch positions. The first revision after
- * a restore is therefore derived from the wall clock:
+ * A backup does not show which revisions were used after it was taken. If revisions simply
+ * continued from the backup, one revision could refer to two different values. That would break
+ * ETags, conditional writes and watch positions. The first revision after a restore is therefore
+ * derived from the wall clock:
  *
- *   - A restored node's initial term is the time of the restore (revision_bump_first_term()).
- *     Terms only have to increase and may differ between nodes.
+ *   - Each restored node uses the time of its restore as its initial Raft term
+ *     (revision_bump_first_term()). These terms can differ between nodes.
  *   - A metadata record marks the state as restored and holds the backup's last term.
- *   - The first entry with a higher term is the new cluster's first entry. Its term is the same
- *     on every node and is higher than the initial terms of a majority. The revision jumps to
- *     that term times REVISION_BUMP_PER_TERM. All lower revisions are compacted, because it is
- *     unknown which of them were used.
+ *   - The first entry with a higher term is the new cluster's first entry. All nodes see the same
+ *     term in it, which is higher than the initial terms of a majority.
+ *   - The revision jumps to that term times REVISION_BUMP_PER_TERM. All lower revisions are
+ *     compacted, because it is unknown which of them were used.
  *
- * A later restore thus starts above every revision that an earlier cluster used, unless that
- * cluster averaged REVISION_BUMP_PER_TERM or more revisions per millisecond.
+ * A later restore thus starts above all earlier revisions, provided that the cluster averaged fewer
+ * than REVISION_BUMP_PER_TERM revisions per millisecond.
  *
- * The clock cannot be used if the backup's term or revision is already higher than the value
- * derived from the clock. The operator must then specify a minimum revision. That minimum is stored
- * in the metadata record, and replaces the backup's revision if it is higher.
+ * If the backup's term or revision is already ahead of the clock, the operator must specify a
+ * minimum revision. It is stored in the metadata record, and replaces the backup's revision if it
+ * is higher.
  *
- * Lua clients print at most 14 digits of a number, so revisions should stay below
- * REVISION_BUMP_SHORT_END. With REVISION_BUMP_PER_TERM, they do until 2069. The larger factor
- * REVISION_BUMP_LONG_PER_TERM is used in two cases. The first is a backup whose revision has
- * already reached REVISION_BUMP_SHORT_END. The second is a restore by a build that predates version
- * negotiation. Such builds used the larger factor, and their logs must replay with the same
- * results.
+ * Lua clients print at most 14 digits of a number. REVISION_BUMP_PER_TERM keeps revisions that
+ * short until 2069. The larger factor REVISION_BUMP_LONG_PER_TERM applies if the backup's revision
+ * is already longer (REVISION_BUMP_SHORT_END). It also applies when replaying a restore made by an
+ * old build without version negotiation, because those builds used that factor.
  */
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H
@@ -39,9 +37,9 @@
 #include "common/types.h"
 
 /*
- * After a restore from a backup, the revision is set to the first term times this factor. That term
- * is a time in milliseconds. A later restore thus starts above all revisions used so far, provided
- * that the cluster averaged fewer than this many revisions per millisecond.
+ * After a restore from a backup, the revision is set to a timestamp in milliseconds (the first Raft
+ * term) times this factor. The result is above all earlier revisions if the cluster averaged fewer
+ * than this many revisions per millisecond.
  */
 #define REVISION_BUMP_PER_TERM      UINT64_C(64)
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
@@ -56,9 +54,9 @@
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*
- * Size of the ENGINE_RECORD_RESTORED record's value, which is a term, a format byte and the
- * minimum revision. Builds without version negotiation wrote only the term. The record's name is
- * just the tag.
+ * Size of the value of the ENGINE_RECORD_RESTORED record: a term, a format byte and the minimum
+ * revision. Old builds without version negotiation wrote only the term. The record's name consists
+ * of its tag alone.
  */
 #define REVISION_BUMP_RECORD_BYTES     17
 #define REVISION_BUMP_OLD_RECORD_BYTES 8
@@ -77,8 +75,8 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /*
- * Returns true if a restore at wall_ms derives its first revision from the clock, so that it is
- * above the revisions of earlier restores. `backup` is the metadata of the backup's state.
+ * Returns true if a restore at time wall_ms can derive its first revision from the clock. That
+ * revision is then above those of earlier restores. `backup` is the metadata of the backup's state.
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 

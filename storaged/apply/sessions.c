@@ -203,9 +203,8 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /*
-     * Reserve space in the list of changed records for the worst case, in which all records of two
-     * sessions change. One is a session that gets evicted. The other is the current session, whose
-     * old outcomes can be dropped.
+     * Reserve space in the list of changed records for the worst case: another session is evicted,
+     * and this session drops all of its old outcomes.
      */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");

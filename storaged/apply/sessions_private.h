@@ -25,11 +25,11 @@ struct session_chunk {
  * One client's session, which stores operation outcomes in numbered groups called chunks. The
  * watermark is the lowest sequence number whose outcome is kept.
  *
- * The chunk numbers in use start at watermark / SESSIONS_CHUNK and span fewer than
- * SESSIONS_CHUNKS_MAX values. Each chunk therefore has its own array element.
+ * Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values,
+ * so no two chunks map to the same array element.
  *
- * The watermark and last_index are saved as part of each chunk. The most recently written chunk
- * always exists, so loading a session can restore both values from that chunk.
+ * Every stored chunk includes the watermark and last_index. Loading a session restores both from
+ * the most recently written chunk, which always exists.
  */
 struct session {
     uint64_t client_id;

@@ -2,16 +2,15 @@
  * State check: detects divergence by comparing hashes of the members' states. This file holds the
  * replicated part, which collects the hashes and decides which one is correct.
  *
- * Reports are log entries, so every member reaches the same decision at the same index. A member
- * that recently received its state as a snapshot is called a copy. Its hash only repeats the
- * sender's hash and is not independent evidence. A decision is therefore conclusive only if two
- * conditions hold. First, a majority of the voters report the same hash. Second, even without the
- * copies among them, those voters outnumber the voters that do not agree.
+ * Members report their hashes in log entries, so all reach the same decision at the same index. The
+ * decision is conclusive if all voters report the same hash, or if the voters that report it
+ * outnumber all other voters. In the second case, a voter that recently received its state as a
+ * snapshot (a copy) does not count in favor, because it only repeats the sender's hash.
  *
- * Two kinds of CORRUPT alarm follow from the decision:
+ * Two kinds of CORRUPT alarm can follow:
  *
  *   - A member that disagrees with a conclusive decision has an alarm until it agrees with a later
- * one. This alarm rejects no commands, because the majority is known to be healthy.
+ *     one. This alarm rejects no commands, because the majority is known to be healthy.
  *   - If the voters disagree and the round ends without a conclusive decision, the check is
  *     disputed. This is an alarm for member 0, as in etcd, and it rejects all changes by clients.
  */
@@ -66,10 +65,10 @@ bool state_check_has_alarm(const struct state_check *check, node_id id);
 void state_check_disarm(struct state_check *check, node_id id);
 
 /*
- * Returns true if the member has an alarm and is not known to be repaired. A repair replaces the
- * member's state with a snapshot from another member, which the member reports with MS_CHECK_COPY.
- * Such a member counts as repaired until the round reaches a conclusive decision. From then on,
- * only the alarm matters.
+ * Returns true if the member has a CORRUPT alarm and is not presumed to be repaired. A member is
+ * presumed to be repaired if it has reported replacing its state with another member's snapshot
+ * (MS_CHECK_COPY). This presumption ends when the current round of hash comparison reaches a
+ * conclusive decision.
  */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 

@@ -43,9 +43,9 @@ struct state_dir_ops {
     int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                       struct ms_err *err);
     /*
-     * True if the state survives a power failure, up to the last flush. If a durable state
-     * contradicts the Raft log, it is treated as corrupt. A non-durable state that does so is
-     * treated as stale and is rebuilt.
+     * True if the flushed state survives a power failure. This flag decides what happens when the
+     * state contradicts the Raft log: a durable state is treated as corrupt, and any other state is
+     * simply rebuilt.
      */
     bool durable;
     bool shared; /* true if other processes can read the state's files directly */

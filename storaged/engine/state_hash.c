@@ -1,11 +1,12 @@
 /*
  * The state hash is the sum of one XXH3 value for each item that engine_snapshot_export() delivers.
  *
- * Versions that history compaction has made unreadable are not hashed, because members physically
- * remove them at different times. A key's versions at or below the compact revision are all
- * unreadable except the newest. The newest is unreadable too if it is a tombstone. The export first
- * lists each key with its revisions, and then lists the changes. The unreadable versions are noted
- * in the first phase, so that their changes can be skipped in the second.
+ * Compacted versions are not hashed, because members physically remove them at different times. Of
+ * a key's versions at or below the compact revision, only the newest is hashed, and only if it is
+ * not a tombstone.
+ *
+ * The export first lists each key with its revisions, and then lists the changes. The first phase
+ * notes which versions are compacted, and the second phase skips their changes.
  */
 #include "storaged/engine/state_hash.h"
 
@@ -38,8 +39,8 @@ struct hasher {
      */
     uint64_t key_hash;
     /*
-     * Newest version of the current key seen so far that is at or below the compact revision. Its
-     * revision is 0 if there is no such version.
+     * Among the versions of the current key seen so far, the newest one at or below the compact
+     * revision. base.revision is 0 if there is none.
      */
     struct engine_rev base;
     /*

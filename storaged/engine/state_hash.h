@@ -2,10 +2,9 @@
  * The hash that members compare to detect divergence.
  *
  * The hash covers everything that clients can observe: the revision counters, every readable
- * version of a key, leases, alarms and stored results. It omits history that is compacted but not
- * yet physically removed. The hash is therefore the same for every engine, however far that removal
- * has progressed. All data is read from the engine each time, so the hash also reveals corruption
- * of stored data.
+ * version of a key, leases, alarms and stored results. It does not depend on the type of engine or
+ * on the progress of physical compaction. All data is read from the engine each time, so the hash
+ * also reveals corruption of stored data.
  *
  * Members with different builds must compute the same hash. Any change to what is hashed, or how,
  * therefore needs a new cluster version.
@@ -26,7 +25,7 @@
 #define STATE_HASH_DEAD_MAX ((size_t)1 << 19)
 
 /*
- * Hashes an open snapshot. This exports the snapshot, which is possible only once. Any thread can
+ * Hashes an open snapshot by exporting it. A snapshot can be exported only once. Any thread can
  * call this function. The hash is never 0.
  *
  *   MS_EAGAIN    *cancel became true (cancel may be NULL)

@@ -61,10 +61,12 @@ static int decode_chunk(struct append_staging *staging)
 }
 
 /*
- * If an entry raises the cluster version, records the new version in the data directory, which
- * keeps older builds from opening the log. This must happen before the entry is written to the log.
- * By the time the entry is applied, later entries that need the new version can already have been
- * acknowledged.
+ * If an entry raises the cluster version, records the new version in the data directory, so that
+ * older builds cannot open the log.
+ *
+ * The version is recorded before the entry is written to the log. Waiting until the entry is
+ * applied would be too late, because the log could by then contain acknowledged entries that need
+ * the new version.
  *
  * A version that this build does not support is not recorded. storaged stops when it tries to apply
  * that entry.
@@ -104,8 +106,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
             return rc;
         }
         /*
-         * Pass the hard state to the log store together with the message's last group of entries,
-         * because the commit index in the hard state can refer to the last entry.
+         * The commit index in the hard state can refer to the message's last entry. Pass the hard
+         * state to the log store only with the last chunk of entries.
          */
         hard_state =
             staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;

@@ -29,8 +29,8 @@
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 
 /*
- * Progress of the message that is being passed to the log store. The caller receives an IPC message
- * into the `message` field, and releases that message once `busy` is false again.
+ * Tracks how much of one message from raftd has been passed to the log store. The caller receives
+ * the IPC message into the `message` field, and releases it once `busy` is false again.
  */
 struct append_staging {
     /* Callback that protects a received snapshot from removal. The caller supplies it. */

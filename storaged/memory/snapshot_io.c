@@ -2,10 +2,9 @@
  * Snapshot export and installation for the memory engine.
  *
  * Export reads the metadata records and the configuration in one read transaction. It reads keys
- * and history in a series of short transactions, because a long one would keep LMDB from reusing
- * pages. The result is still consistent, because the export skips all revisions newer than the
- * snapshot. Only physical compaction could change the older revisions, and it is paused during the
- * export.
+ * and history in many short transactions, because a long one would keep LMDB from reusing pages.
+ * The result is still consistent: revisions newer than the snapshot are skipped, and older
+ * revisions cannot change because physical compaction is paused.
  *
  * Installation receives all data in sorted order and appends it to an empty engine.
  */

@@ -21,8 +21,8 @@
 
 /*
  * A limit on the total size of the files of several memory engines. Files in tmpfs count toward the
- * cgroup's memory limit, and the kernel kills a process that exceeds that limit. With this quota,
- * the engine gets an error first.
+ * cgroup's memory limit, and the kernel kills a process that exceeds that limit. The quota makes a
+ * write fail with an error before that happens.
  */
 struct memory_quota {
     uint64_t max_bytes;

@@ -205,8 +205,9 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
 }
 
 /*
- * Removes the old state, then rewrites the owner file and clears the crash marker. In the opposite
- * order, an interruption could leave an invalid state that looks valid.
+ * Removes the old state, then rewrites the owner file and clears the crash marker. The order
+ * matters: if the marker were cleared first, an interruption could leave the old state in place
+ * with nothing to mark it as invalid.
  */
 static int reset_directory(struct memory_state_dir *dir, const char *expected, struct ms_err *err)
 {
@@ -303,8 +304,9 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     dir->limit_bytes = options->limit_bytes != 0 ? options->limit_bytes : available / 2;
     if (dir->base.in_use.epoch != 0) {
         /*
-         * Keep an existing state even if little space is free, by raising the memory limit to at
-         * least the state's size. A full store still allows reads and deletes.
+         * Raise the memory limit to at least the size of the existing state, so that the state is
+         * kept even if little space is free. The store may then be full, but it still allows reads
+         * and deletes.
          */
         dir->limit_bytes = dir->limit_bytes > occupied ? dir->limit_bytes : occupied;
     } else if (available <
@@ -346,9 +348,9 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
 }
 
 /*
- * Decides whether to keep using the state directory that was just opened in shared memory. If not,
- * removes that directory and returns MS_ENOSPC. If so, sets a quota on the engine's files, because
- * files in tmpfs count toward the cgroup's memory limit.
+ * Decides whether the state can stay in shared memory. If not, removes the state directory that was
+ * just opened there and returns MS_ENOSPC. Otherwise sets a quota on the engine's files, because
+ * they count toward the cgroup's memory limit.
  */
 static int settle_in_memory(struct memory_state_dir *dir,
                             const struct memory_state_dir_options *options,
@@ -420,9 +422,9 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
     /*
-     * Skip the checkpoint if the engine's file is on disk and mostly unused. The file never
-     * shrinks, and a checkpoint would preserve its size. Rebuilding the state instead yields a
-     * smaller file, which might fit in shared memory again.
+     * Skip the checkpoint if the engine's file had to move to disk and is now mostly unused.
+     * Without a checkpoint, the next start rebuilds the state in a smaller file, which might fit in
+     * shared memory again. A checkpoint would preserve the file's current size.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
@@ -570,8 +572,8 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * The state moves to the disk by way of a shutdown checkpoint. The disk therefore also needs
-     * space for that checkpoint, and for the Raft log.
+     * The move writes a shutdown checkpoint and then restores the state from it. The disk therefore
+     * needs space for that checkpoint as well as for the state and the Raft log.
      */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;

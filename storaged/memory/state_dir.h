@@ -49,14 +49,13 @@ struct memory_state_dir_options {
 #define MEMORY_STATE_DIR_BYTES_MIN (UINT64_C(64) << 20)
 
 /*
- * Opens or creates the state directory and takes its owner lock. Also removes directories left by
- * nodes that no longer exist, and checks whether the state left by the previous storaged can be
- * reused.
+ * Opens or creates the state directory and locks it. Checks whether the state left by the previous
+ * storaged can be reused, and removes directories left by nodes that no longer exist.
  *
- * Falls back to the data directory if memory_dir has too little space, is not writable, or contains
- * a directory of the same name that belongs to another user. Errors then refer to the fallback
- * location. If the previous storaged process kept the state in the data directory, a restarted
- * storaged does so too.
+ * The state directory is normally in memory_dir. The data directory is used instead if memory_dir
+ * has too little space, is not writable, or contains another user's directory of the same name. It
+ * is also used after a restart if the previous storaged used it. In these cases, errors refer to
+ * the data directory.
  *
  * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
  * memory_dir is not a directory.
@@ -82,9 +81,12 @@ uint64_t memory_state_dir_limit_bytes(const struct state_dir *dir);
 const char *memory_state_dir_fallback_reason(const struct state_dir *dir);
 
 /*
- * Makes the next storaged process keep the engine's file in the data directory. Call this function
- * when `engine` has no space for a batch, and exit if it succeeds. Returns MS_ENOSPC if the file is
- * already in the data directory or the batch would not fit there either, and MS_EIO on failure.
+ * Prepares to move the engine's file from shared memory to the data directory. Call this function
+ * when `engine` has no space for a batch. On success, the caller must exit, and the next storaged
+ * process completes the move.
+ *
+ * Returns MS_ENOSPC if the file is already in the data directory or the batch would not fit there
+ * either, and MS_EIO on other failures.
  */
 int memory_state_dir_prepare_move(const struct state_dir *dir, struct engine *engine,
                                   struct ms_err *err);

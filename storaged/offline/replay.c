@@ -70,8 +70,8 @@ static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, con
         return MS_OK;
     }
     /*
-     * The name of the record that attaches a key to a lease contains the key's mod revision. When
-     * that revision is shifted, the name must be shifted too.
+     * A lease attachment record links a key to its lease, and the record's name contains the key's
+     * mod revision. Renumber that revision in the same way as the key's own revision.
      */
     if (name[0] == ENGINE_RECORD_ATTACHED && name_bytes == sizeof(shifted)) {
         uint8_t *revision = shifted + LEASE_ATTACHMENT_REVISION_OFFSET;
@@ -130,9 +130,9 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * Only one kind of empty log entry changes the revision: the first entry of a cluster that
-         * was itself restored from a backup. The export does not shift the revisions up to this
-         * entry.
+         * An empty entry has changed the revision, so it must be the first entry of a cluster that
+         * was itself restored from a backup. Revisions up to this entry keep their numbers in the
+         * export.
          */
         replay->last_stable_revision = after.revision;
     }

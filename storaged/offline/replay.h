@@ -6,9 +6,9 @@
  * numbers must match, because a transaction condition can refer to the revision of an earlier
  * entry.
  *
- * Then replay_export() shifts the revisions that these entries created into an unused range,
- * keeping their order (storaged/apply/revision_bump.h). The shift is needed because some entries
- * may never have been committed. The old cluster may have used the same revisions for other writes.
+ * Some of the entries may never have been committed, so the old cluster may have used their
+ * revisions for other writes. replay_export() therefore shifts these revisions into an unused
+ * range, keeping their order (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.

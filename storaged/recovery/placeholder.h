@@ -1,14 +1,14 @@
 /*
- * A placeholder is an empty state that stands in for a corrupt state during its repair.
+ * A placeholder is an empty state that stands in for a corrupt state during a repair.
  *
- * A quarantined member (quarantine.h) must keep applying entries to take part in Raft, which it
- * cannot do with a state that it cannot read. The placeholder has the applied index, the membership
- * and the cluster version of that state, but none of its content. It is used only in quarantine, so
- * nothing is ever served from it.
+ * A member under repair (quarantine.h) must keep applying entries to take part in Raft, but it
+ * cannot apply them to an unreadable state. It applies them to the placeholder instead. The
+ * placeholder has the corrupt state's applied index, membership and cluster version, but no data.
+ * Clients are never served from it.
  *
- * With RocksDB, the placeholder has a directory of its own. With the memory engine, the corruption
- * is in the newest snapshot, and each startup builds the placeholder from that snapshot's header.
- * In both cases the corrupt data stays in place until the leader's snapshot has arrived.
+ * With RocksDB, the placeholder has its own directory. With the memory engine, each startup builds
+ * the placeholder from the header of the corrupt snapshot. In both cases, the corrupt data stays in
+ * place until the leader's snapshot has arrived.
  */
 #ifndef METASTORE_STORAGED_RECOVERY_PLACEHOLDER_H
 #define METASTORE_STORAGED_RECOVERY_PLACEHOLDER_H
@@ -26,14 +26,19 @@ void placeholder_describe(struct engine *corrupt, uint32_t cluster_version,
                           struct engine_snapshot_info *out);
 
 /*
- * Creates a placeholder for the state `corrupt`, and durably records it in the quarantine. `cause`
- * describes the corruption. Logs the outcome. Returns false if the state cannot be repaired: the
- * cluster has version 1 or no other voter, the engine is itself a placeholder, or the disk fails.
+ * Creates a placeholder (an empty stand-in) for the state `corrupt`, records it in the quarantine
+ * file, and logs the outcome. `cause` describes the corruption.
+ *
+ * Returns false if no repair is possible. That is the case if the cluster version is 1, there is no
+ * other voter, the corrupt state is itself a placeholder, or the disk fails.
  */
 bool placeholder_begin(const struct ms_config *config, const struct engine_snapshot_info *corrupt,
                        struct quarantine *quarantine, const struct ms_err *cause);
 
-/* Returns true if the member must run on a placeholder, because no snapshot has arrived yet. */
+/*
+ * Returns true if the member must use a placeholder (an empty stand-in for its corrupt state),
+ * because the leader's snapshot has not arrived yet.
+ */
 bool placeholder_is_used(const struct quarantine *quarantine);
 
 /* Turns a new engine into the placeholder for the state `info`. Returns the engine's errors. */

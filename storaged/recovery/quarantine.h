@@ -94,8 +94,9 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
                          struct ms_err *err);
 
 /*
- * Moves the states of a closed on-disk engine to NODE_DIR_DIVERGED. If an earlier attempt has
- * already filled that directory, deletes them instead. Returns MS_ENOSPC or MS_EIO on failure.
+ * Moves the databases of a closed on-disk engine to NODE_DIR_DIVERGED. If that directory already
+ * holds data from an earlier attempt, deletes the engine's databases instead. Returns MS_ENOSPC or
+ * MS_EIO on failure.
  */
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
 

@@ -1,10 +1,9 @@
 /*
  * Change map: holds a copy of the newest change of each key, ordered by last use.
  *
- * The RocksDB engine has two change maps. The first holds the changes of the current write batch.
- * RocksDB does not show these changes until the batch is committed, but later changes in the same
- * batch must see them. The second map belongs to the key cache. An engine commit moves the items
- * from the first map to the second without copying them.
+ * The RocksDB engine has two change maps. One is the key cache. The other holds the changes of the
+ * current write batch, so that lookups can see them before RocksDB has committed the batch. An
+ * engine commit moves the batch's items to the key cache without copying them.
  */
 #ifndef METASTORE_STORAGED_ROCKS_CHANGE_MAP_H
 #define METASTORE_STORAGED_ROCKS_CHANGE_MAP_H

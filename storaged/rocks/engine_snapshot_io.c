@@ -102,9 +102,9 @@ static int send_reversed(const struct key_revs *at, const struct engine_sink *si
 }
 
 /*
- * Sends a key's revisions to the snapshot sink in ascending order, for a key with more than
- * ENGINE_REVS_MAX revisions. RocksDB stores the newest version first, so the iterator starts at the
- * oldest version and moves backward.
+ * Sends a key's revisions to the snapshot sink in ascending order. Used for keys with more than
+ * ENGINE_REVS_MAX revisions. The iterator moves backward, because RocksDB stores the newest version
+ * first.
  */
 static int send_backwards(const struct engine_snapshot *snapshot, const struct key_revs *at,
                           const struct engine_sink *sink, struct ms_err *err)

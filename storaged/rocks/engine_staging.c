@@ -1,11 +1,11 @@
 /*
  * Staging: commits an engine batch of any size with a bounded amount of memory.
  *
- * RocksDB holds a write batch in memory several times over, and one range delete or lease
- * revocation can change millions of keys. Such an engine batch is written in three steps:
+ * One range delete or lease revocation can change millions of keys, and RocksDB holds several
+ * copies of a write batch in memory. Such a large batch is therefore written in three steps:
  *
- *   1. While the changes are made, each small RocksDB write batch (a "part") is not executed yet,
- * but stored as a value in the meta column family. Reads still see the previous commit.
+ *   1. The changes are split into small RocksDB write batches ("parts"). Each part is saved in the
+ *      meta column family without being executed. Reads still see the previous commit.
  *   2. The meta record of the new commit is written with is_publishing set. This write is the
  *      commit point.
  *   3. The parts are executed in order ("published"). One last write removes them and clears
@@ -21,8 +21,8 @@
 #include "storaged/rocks/private.h"
 
 /*
- * Size of one part of a large batch. It is small because a RocksDB iterator or compaction can hold
- * one part per SST file in memory.
+ * Size of one part of a large batch. Parts are small because RocksDB can hold many of them in
+ * memory at once: one per SST file during an iteration or compaction.
  */
 #define PART_BYTES ((size_t)64 << 10)
 
@@ -30,9 +30,9 @@
 #define NAME_BYTES   (PREFIX_BYTES + sizeof(uint64_t))
 
 /*
- * Factors for estimating the memory of a batch that is written in one piece. COPIES is how often
- * its keys and values are held in the write batch, the batch index and the memtables together.
- * OPERATION_BYTES is the overhead per operation.
+ * Constants for estimating the memory that a batch needs if it is written in one piece. Each key
+ * and value is held COPIES times, counting the write batch, the batch index and the memtables. Each
+ * operation adds OPERATION_BYTES of overhead.
  */
 #define COPIES          6
 #define OPERATION_BYTES 200
@@ -41,8 +41,8 @@ bool rocks_engine_needs_staging(const struct rocks_engine *engine,
                                 const struct engine_batch_size *size)
 {
     /*
-     * Never use staging on a read-only disk (in_overlay). Nothing is flushed there, so the stored
-     * parts would stay in memory and only add to its use.
+     * Never split a batch into parts on a read-only disk (in_overlay). The parts could not be
+     * flushed, so they would increase memory use instead of reducing it.
      */
     return size->touches_keys_once && !engine->in_overlay &&
            COPIES * size->bytes + OPERATION_BYTES * size->operations > engine->batch_bytes_max;
@@ -138,8 +138,8 @@ int rocks_engine_commit_staged(struct rocks_engine *engine, struct ms_err *err)
     int rc = store_part(engine, err);
 
     /*
-     * Clear the key cache, which may now be stale. A normal commit updates the cache from the batch
-     * index, but that index was cleared each time a part was stored.
+     * Clear the key cache, which may now be stale. A normal commit updates the cache with the
+     * batch's changes, but a large batch does not keep its changes in memory.
      */
     rocks_change_map_clear(&engine->key_cache.map);
     if (rc == MS_OK) {

@@ -162,10 +162,10 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
      * rather than torn.
      *
      * In the current block, try every offset, because the invalid record's length field may be
-     * wrong. Later blocks are easier, because each one starts with a record.
+     * wrong. Each later block is known to start with a record.
      *
-     * The search could mistake client data for a record. That errs on the safe side: a torn write
-     * is then reported as corruption, never the reverse.
+     * Client data can look like a record, so a torn write could be reported as corruption. That
+     * mistake is safe, because it truncates no data.
      */
     if (begins_in_block(&log, torn)) {
         return false;

@@ -1,10 +1,9 @@
 /*
  * Repairs torn writes at the end of RocksDB's write-ahead log and MANIFEST files.
  *
- * After a power failure during a write, any subset of the write's sectors can be on disk. RocksDB
- * tolerates missing sectors at the end of the file. If sectors are missing in the middle of the
- * last record, RocksDB reports corruption and does not open the database. That last write was never
- * acknowledged, so it is safe to truncate.
+ * A power failure can leave any subset of a write's sectors on disk. RocksDB tolerates missing
+ * sectors at the end of the file, but treats a hole inside the last record as corruption. That
+ * record was never acknowledged, so this module can safely truncate it.
  */
 #ifndef METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
 #define METASTORE_STORAGED_ROCKS_TORN_WRITE_REPAIR_H
@@ -26,8 +25,9 @@ enum rocks_torn_write_rule {
      */
     ROCKS_TORN_WRITE_SINGLE,
     /*
-     * Several writes may have been unsynced. The file is truncated at the first invalid record. The
-     * caller must be able to detect that the database has reverted to an older state.
+     * Any of the last several writes can be torn, because they were not synced one by one. The file
+     * is truncated at the first invalid record. This can revert the database to an older state,
+     * which the caller must be able to detect.
      */
     ROCKS_TORN_WRITE_MULTIPLE,
 };

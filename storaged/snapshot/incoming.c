@@ -15,9 +15,10 @@
 
 /*
  * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
- * final SNAP_PROGRESS is sent or the transfer is canceled. After a cancellation, the receiver
- * thread can take some time to exit. The next receiver thread does not start until then, because
- * otherwise both threads could write to the same file.
+ * final SNAP_PROGRESS is sent or the transfer is canceled.
+ *
+ * The receiver thread of a canceled transfer can take some time to exit. The next transfer waits
+ * for that exit, so that two threads never write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */

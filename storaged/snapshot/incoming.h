@@ -37,9 +37,9 @@ void snapshot_incoming_destroy(struct snapshot_incoming *in);
 int snapshot_incoming_fd(const struct snapshot_incoming *in);
 
 /*
- * Clears the event on the descriptor returned by snapshot_incoming_fd(), and collects the receiver
- * thread's progress or final status. Returns MS_EVERSION if the snapshot requires a later cluster
- * version. Any other failure is only reported to the sender, because a retry may succeed.
+ * Collects the receiver thread's progress or final status, and clears the event on
+ * snapshot_incoming_fd(). Returns MS_EVERSION if the snapshot requires a later cluster version.
+ * Other failures are reported to the sender instead of being returned, because a retry may succeed.
  */
 int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err);
 

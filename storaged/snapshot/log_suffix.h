@@ -27,8 +27,8 @@
 /*
  * Prepares the header *info for a backup that includes unapplied log entries.
  *
- * If the node has applied nothing, *info is advanced past the first log entry. That entry is a
- * leader's initial entry and does not change the store.
+ * If the node has applied nothing, *info counts the first log entry as applied. That is safe,
+ * because a leader's initial entry does not change the store.
  *
  * If an unapplied entry raises the cluster version, info->cluster_version is raised too, so that an
  * older release rejects the backup.
@@ -40,11 +40,12 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
                              struct ms_err *err);
 
 /*
- * Writes the durable log entries after the applied index in *info to sink. Prepare *info with
+ * Writes the durable log entries that follow the applied index in *info to sink. Prepare *info with
  * snapshot_log_suffix_base() first. May be called from any thread.
  *
- * Returns MS_EAGAIN if a leader overwrote the end of the log during the call, or raised the cluster
- * version after *info was prepared. Errors from the log and the sink are passed on.
+ * Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Also returns
+ * MS_EAGAIN if an entry needs a higher cluster version than *info states. Errors from the log and
+ * the sink are passed on.
  */
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               const struct engine_sink *sink, struct ms_err *err);

@@ -183,8 +183,8 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
         /*
-         * The file cannot be opened, so it cannot be verified. Return true so that the caller stops
-         * waiting. The caller then fails to open the file too, and reports the error.
+         * The file cannot be opened. Return true even though it is not verified, so that the caller
+         * stops waiting. The caller reports the error when it fails to open the file itself.
          */
         return true;
     }
@@ -326,9 +326,9 @@ void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden)
 }
 
 /*
- * Returns true if the log entries after this transfer's snapshot should be kept for the follower.
- * That requires an open transfer of an intact snapshot, and the entries must not exceed the size
- * limit.
+ * Returns true if the log should keep the entries that the follower needs after this transfer's
+ * snapshot. They are kept only while the transfer is open, the snapshot is intact and the entries
+ * are within the size limit.
  */
 static bool retains_log(const struct session *session, struct log_store *store)
 {

@@ -98,8 +98,8 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /*
  * Forbids or allows sending snapshots to followers. While sending is forbidden, new and waiting
- * transfers are rejected. Forbidding also makes the transfers in progress fail at their next read,
- * even if sending is allowed again by then.
+ * transfers are rejected. Transfers that are already in progress fail at their next read, even if
+ * sending is allowed again by then.
  */
 void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden);
 
@@ -112,8 +112,8 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
  * Returns the lowest index of any snapshot that is being sent, or 0 if none is being sent. The
  * caller should keep the log entries after that index, because the follower needs them next.
  *
- * So that a slow follower cannot block log compaction forever, its transfer stops counting once
- * those entries grow too large (see SNAPSHOT_OUTGOING_LOG_FACTOR).
+ * A transfer is ignored once those entries grow too large (see SNAPSHOT_OUTGOING_LOG_FACTOR), so
+ * that a slow follower cannot block log compaction forever.
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
                                           struct log_store *store);

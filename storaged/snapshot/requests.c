@@ -101,8 +101,8 @@ static bool try_complete(const struct snapshot_requests *requests,
 
     if (req->with_log) {
         /*
-         * A regular snapshot file cannot satisfy this request, because the request needs the log
-         * entries after the applied index.
+         * This request is for a backup that includes the unapplied log entries, which a regular
+         * snapshot file does not contain.
          */
         return false;
     }

@@ -1,8 +1,8 @@
 /*
  * Queue of snapshot requests from administrators.
  *
- * Each request specifies the minimum index of its snapshot, and the applied index must reach that
- * index before the request's deadline. Every request gets exactly one response. If no existing
+ * Each request specifies a minimum index for its snapshot. The request fails if that index is not
+ * applied before the request's deadline. Every request gets exactly one response. If no existing
  * snapshot is recent enough, the checkpointer creates one and reports the outcome to this module.
  * Call all functions on the owner thread.
  */
@@ -56,8 +56,8 @@ void snapshot_requests_init(struct snapshot_requests *requests,
                             const struct snapshot_requests_events *events);
 
 /*
- * Returns true if both of these hold: a request has arrived since the last snapshot_requests_run(),
- * and a snapshot at the given index would satisfy some pending request.
+ * Returns true if a new request has arrived since the last snapshot_requests_run(), and a snapshot
+ * at `index` would satisfy at least one pending request.
  */
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
@@ -70,18 +70,17 @@ void snapshot_requests_add(struct snapshot_requests *requests,
 
 /*
  * Completes the requests that the newest snapshot satisfies. newest->index is 0 if there is no
- * snapshot. A request fails if its deadline has passed before the applied index reached the
- * request's minimum index. Returns true if a new snapshot should be created now for the remaining
- * requests.
+ * snapshot. Fails each request whose minimum index was not applied before its deadline. Returns
+ * true if a new snapshot should be created now for the remaining requests.
  */
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
                            const struct snapshot_file *newest, raft_index applied,
                            struct ms_instant now);
 
 /*
- * Finds the requests for a backup with unapplied log entries, and sets their `begun` flags. Returns
- * true if there are any such requests. The caller must then start the backup and pass its outcome
- * to snapshot_requests_complete_backup() or snapshot_requests_fail().
+ * Marks all requests for a backup that includes unapplied log entries as begun. Returns true if
+ * there are any. The caller must then start the backup and pass its outcome to
+ * snapshot_requests_complete_backup() or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 

@@ -32,9 +32,9 @@ struct wal_conf_location {
 
 /*
  * In-memory index of the batches in one segment. Each element of `locations` holds a batch's block
- * number and its lowest log index (`lowest`). To find an entry, take the last batch whose `lowest`
- * is at most the entry's log index. A batch is dropped from `locations` when later batches
- * overwrite all its entries, so both `lowest` and `block` are strictly ascending.
+ * number and its lowest log index (`lowest`). Both values are strictly ascending, because a batch
+ * is dropped once all its entries are overwritten. An entry is in the last batch whose `lowest`
+ * does not exceed the entry's index.
  */
 struct wal_index {
     struct wal_batch_location *locations;
@@ -58,9 +58,9 @@ struct wal_summary {
 };
 
 /*
- * Adds `count` entries, starting at log index `first`, to the summary. These entries overwrite any
- * earlier entries from `first` onward, so the summary drops its configurations with an index >=
- * first.
+ * Adds `count` entries, starting at log index `first`, to the summary. They overwrite any earlier
+ * entries from `first` onward, so the configurations of those earlier entries are dropped from the
+ * summary.
  */
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count);
 
@@ -106,9 +106,8 @@ bool wal_index_find(const struct wal_index *segment_index, raft_index index, uin
 
 /*
  * Finds the configuration with the highest index in [low, high], and stores its index and the
- * offset of its batch. If several configurations have the same index, the most recently written
- * configuration is used. A configuration is ignored if its entry was later overwritten. Returns
- * false if there is no match.
+ * offset of its batch. Returns false if there is none. Configurations of overwritten entries are
+ * ignored. If several have the same index, the one written last is used.
  */
 bool wal_index_find_conf(const struct wal_index *segment_index, raft_index low, raft_index high,
                          raft_index *index, uint64_t *offset);

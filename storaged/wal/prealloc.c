@@ -133,11 +133,11 @@ struct prealloc_task {
 };
 
 /*
- * Checks that enough disk space is free for other files, such as snapshots, plus one segment if the
- * task needs a new one.
+ * Checks that enough disk space is free for other files, such as snapshots, and for a new segment
+ * if the task needs one.
  *
- * If space is short, deletes the files that were kept for recycling. One file is spared if it can
- * become the new segment. Returns MS_ENOSPC if space is still short.
+ * If space is short, deletes the old segment files that were kept for recycling, except for one
+ * that can become the new segment. Returns MS_ENOSPC if space is still short.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)

@@ -72,9 +72,9 @@ int wal_prealloc_take(struct wal_prealloc *prealloc, struct wal_header *out);
 void wal_prealloc_resize(struct wal_prealloc *prealloc, uint64_t segment_bytes);
 
 /*
- * Sets the amount of free disk space to leave for other files. Pass WAL_PREALLOC_RESERVE_ALL if the
- * amount is not yet known. The thread then creates no segments, except for the first segment of a
- * new log.
+ * Sets the amount of free disk space to leave for other files. If the amount is not yet known, pass
+ * WAL_PREALLOC_RESERVE_ALL. With that value, the thread creates only the first segment of a new
+ * log.
  */
 void wal_prealloc_reserve(struct wal_prealloc *prealloc, uint64_t bytes);
 #define WAL_PREALLOC_RESERVE_ALL UINT64_MAX

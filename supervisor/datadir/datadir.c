@@ -52,8 +52,8 @@ struct identity {
 };
 
 /*
- * Syncs a directory, unless opening it fails with EACCES. Skipping the sync is safe then: only
- * directories that this program created need it, and the program can always read those.
+ * Syncs a directory. Does nothing if opening the directory fails with EACCES. This program can read
+ * every directory that it created, so an unreadable directory already existed and needs no sync.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {
@@ -442,9 +442,9 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
         goto out;
     }
     /*
-     * Check now whether the directory requires a newer release. Such a directory must stay
-     * unmodified, and taking the lock writes to it. check_identity() reports all other problems
-     * with the identity file once the lock is held.
+     * Check the format version before taking the lock. Taking the lock writes to the directory, and
+     * a directory that requires a newer release must not be modified. Other errors are ignored
+     * here, because check_identity() reports them later.
      */
     if (load_identity(opened.dir_fd, config->node_dir, &found, err) == MS_EVERSION) {
         rc = MS_EVERSION;
@@ -544,8 +544,8 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     int rc;
 
     /*
-     * Lock the identity file for this update, because storaged can raise the file's format number
-     * at any time.
+     * Lock the identity file while it is read and rewritten. storaged also rewrites this file, to
+     * raise its format number, and that update must not be lost.
      */
     if (!ms_identity_file_lock(datadir->dir_fd)) {
         return ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", config->node_dir);

@@ -2,12 +2,10 @@
  * In-use marker: the line "used = yes" in the identity file, which records that this node has
  * applied log entries.
  *
- * Once the marker is set, an empty Raft log means that data was lost. Before that, an empty log is
- * normal and can last a long time, because a joining node must wait for the leader to send its
- * first entry.
+ * The marker shows whether an empty Raft log means data loss. With the marker, it does. Without the
+ * marker, an empty log is normal: a joining node can wait a long time for its first entry.
  *
- * The fsync can be slow, so the marker is written in libuv's thread pool. The event loop meanwhile
- * keeps reaping workers and serving admin commands.
+ * The marker is written in libuv's thread pool, so that a slow fsync does not block the event loop.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
 #define METASTORE_SUPERVISOR_DATADIR_IN_USE_MARKER_H
@@ -60,9 +58,11 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Completes the in-use marker at shutdown. Call this after the event loop has stopped. First waits
- * for any background write of the marker. `due` is true if the node has applied entries. In that
- * case, a missing marker is written synchronously, and any failure is logged.
+ * Finishes writing the in-use marker at shutdown. Call this after the event loop has stopped. Set
+ * `due` if the node has applied entries.
+ *
+ * Waits for any background write. If `due` is set and the marker is still missing, writes it
+ * synchronously and logs any failure.
  */
 void in_use_marker_finish(struct in_use_marker *marker, bool due);
 

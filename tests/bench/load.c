@@ -35,8 +35,8 @@ static struct connection pool[CONNECTIONS_MAX];
 static char value[VALUE_BYTES + 1];
 
 /*
- * Multiplier that scatters the key order. The multiplier is prime, so each key occurs exactly once
- * unless COUNT is a multiple of SCATTER.
+ * Multiplier that scatters the key order. Because it is prime, no key is repeated, provided that
+ * COUNT is not a multiple of it.
  */
 #define SCATTER UINT64_C(7368787)
 

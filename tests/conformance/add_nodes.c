@@ -80,8 +80,8 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
         plan_read_only(world, &plan->options, value);
     } else if (strcmp(key, "content") == 0) {
         /*
-         * The value of this option is ignored, because the state machine's content never appears in
-         * the script's output.
+         * The option's value is the state machine's initial content. It is ignored, because a
+         * script never prints that content.
          */
         plan->bootstrap = true;
     } else if (plan_flag(world, &plan->options, key, value)) {

@@ -162,8 +162,8 @@ static void print_table(const struct query *query, struct buffer *out)
     int n;
 
     /*
-     * This call cannot overflow the set `all`, because query->order has the same capacity and
-     * already holds the same ids.
+     * The union cannot overflow `all`. The same ids already fit in query->order, which has the same
+     * capacity.
      */
     (void)core_ids_union(&query->incoming, &query->outgoing, &all);
     n = (int)all.count;

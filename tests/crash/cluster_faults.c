@@ -373,9 +373,9 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * In about half of the calls, makes one attempt at the membership change while faults are still
- * active. The request goes to a healthy member. Returns true if the change succeeded. Returns false
- * if the change was not attempted, was rejected to protect the quorum, or has an unknown outcome.
+ * Tries a membership change once, on a healthy member, while faults are still active. About half of
+ * the calls skip the attempt at random. Returns true only if the change is known to have succeeded.
+ * An attempt can be rejected to protect the quorum, or can have an unknown outcome.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {

@@ -1,9 +1,9 @@
 /*
  * Random fault injection for the cluster test.
  *
- * Faults occur at random times. Some faults disable a node for a while. They never disable a
- * majority of the members, so requests can still succeed. Killing a single worker does not count as
- * disabling a node, because the supervisor restarts the worker.
+ * Faults occur at random times, and some disable a node for a while. A majority of the members
+ * always stays available, so requests can still succeed. A node with a killed worker counts as
+ * available, because its supervisor restarts the worker.
  */
 #ifndef METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H
 #define METASTORE_TESTS_CRASH_CLUSTER_FAULTS_H

@@ -36,9 +36,9 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
 }
 
 /*
- * Sends the membership change to each serving node in turn until the change is made. A rejection
- * with rejection_status and rejection_text also counts as success. It means that an earlier attempt
- * made the change, but the response was lost.
+ * Sends the membership change to each serving node in turn until the change is made. An earlier
+ * attempt might have succeeded even though its response was lost. The retry is then rejected with
+ * rejection_status and rejection_text, and that rejection counts as success.
  */
 static void change(const struct cluster_clients *clients, size_t position, const char *method,
                    const char *body, int rejection_status, const char *rejection_text)

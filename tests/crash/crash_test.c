@@ -67,9 +67,9 @@ static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "api
 #define LIVENESS_DEADLINE_MS "600"
 
 /*
- * Number of responses to wait for before suspending a worker with SIGSTOP. The wait must show that
- * the node is serving now. One response is not enough, because it could have been sent before the
- * wait began.
+ * Number of responses that show that the node is serving. The test waits for this many before it
+ * suspends a worker with SIGSTOP. One response is not enough, because the node might have sent it
+ * before the wait began.
  */
 #define RESPONSES_BEFORE_STOP 8
 
@@ -149,7 +149,8 @@ static void write_once(struct writer *writer, struct connection *connection)
         position = (size_t)check_random_between(&writer->random, 0, ledger->count - 1);
         key = &ledger->keys[position];
         if (key->unknown != 0) {
-            key = NULL; /* The outcome of this write is unknown, so never write this key again. */
+            /* An earlier write to this key has an unknown outcome, so use a new key instead. */
+            key = NULL;
         }
     }
     if (key == NULL) {
@@ -300,9 +301,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed, which shows that the node has fully started. storaged
- * must not be suspended before then, because the other workers need it to start: apid to locate the
- * data, and raftd to become the leader.
+ * Waits until both writes and reads succeed, which shows that the node has fully started. Do not
+ * suspend storaged before then. Without storaged, a starting apid cannot locate the data, and a
+ * starting raftd cannot become the leader.
  */
 static void wait_until_all_serve(void)
 {
@@ -391,8 +392,8 @@ static void run_killer(int victim_count, uint64_t duration_ms, uint64_t *random)
 
 /*
  * Performs one more write and waits for its response, which ensures that all earlier writes have
- * been applied. Stopping the clients does not ensure this, because a killed apid can leave
- * proposals in its IPC ring that are applied later.
+ * been applied. Earlier writes can be pending even after the clients have stopped, because a killed
+ * apid can leave proposals in its IPC ring.
  */
 static void write_barrier(void)
 {

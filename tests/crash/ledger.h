@@ -2,10 +2,9 @@
  * A ledger records the acknowledged writes of one writer in the crash test, so that they can be
  * compared with the store.
  *
- * Each key has one writer, which sends one request at a time. A write without a response leaves the
- * key in one of two possible states, and the writer never uses that key again. At the end of the
- * test, the key's value shows whether that write was applied. The key's version shows whether any
- * write was applied twice.
+ * Each key has one writer, which sends one request at a time. If a write gets no response, the
+ * writer never uses that key again. At the end of the test, the key's value shows whether that
+ * write was applied. The key's version shows whether any write was applied twice.
  */
 #ifndef METASTORE_TESTS_CRASH_LEDGER_H
 #define METASTORE_TESTS_CRASH_LEDGER_H

@@ -503,8 +503,8 @@ static const struct watcher_event *first_difference(const struct watcher *watche
 {
     *seen = 0;
     /*
-     * Skip the events that precede the reference watcher's first revision. They were compacted
-     * before the reference watcher could read them, so there is nothing to compare them with.
+     * Skip events that are older than the start of the reference watcher `all`. That watcher never
+     * saw them, because they had already been compacted.
      */
     while (*seen < watcher->count && watcher->events[*seen].revision < all->from) {
         ++*seen;

@@ -1,11 +1,12 @@
 /*
  * Watch clients of the cluster test, which follow keys while faults are injected.
  *
- * These clients watch single keys and prefixes, from the current or an earlier revision, using
+ * The clients watch single keys or prefixes, from the current or an earlier revision. They use
  * server-sent events or the etcd API. Watches start and end at random, and resume on another member
- * when their member fails. At the end, each watch must have seen exactly the history of its keys.
- * An extra writer thread produces multi-key revisions and lease expirations, because the test's
- * other clients produce neither.
+ * if their member fails. At the end, each watch must have seen exactly the history of its keys.
+ *
+ * An extra writer thread produces multi-key revisions and lease expirations, which the test's other
+ * clients do not.
  */
 #ifndef METASTORE_TESTS_CRASH_WATCHERS_H
 #define METASTORE_TESTS_CRASH_WATCHERS_H

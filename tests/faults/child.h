@@ -19,16 +19,16 @@ enum child_exit {
 
 /*
  * Runs the workload in a child process that records its file operations in `journal`. The journal's
- * root must be place->data. `image` must model the disk as it was when the journal began (see
- * image.h). After a failed fsync, the child takes a file's real content from that model.
+ * root must be place->data. `image` is a model of the disk at the start of the journal (see
+ * image.h). The child uses it to determine what a file contains after a failed fsync.
  */
 enum child_exit child_run(const struct workload *workload, const struct place *place,
                           struct journal *journal, struct image *image);
 
 /*
- * Runs the workload's check function in a child process. That function recovers the workload's
- * files and determines which workload step they correspond to. That step must be between `acked`,
- * the last acknowledged step, and `tried`, the last started step. Returns false on failure, with
+ * Runs the workload's check function in a child process. The function recovers the workload's files
+ * and determines which step the workload had reached. That step must lie between the last
+ * acknowledged step (`acked`) and the last started step (`tried`). Returns false on failure, with
  * the reason in journal->result.text.
  */
 bool child_check(const struct workload *workload, const struct place *place,

@@ -18,9 +18,8 @@
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
- * In a simulated power cut, one in every PAGES_PER_TORN pages is torn, which means that each of its
- * sectors is kept or lost independently. One in every SECTORS_PER_TORN sectors is only partially
- * written.
+ * A simulated power cut tears one in PAGES_PER_TORN pages. Each sector of a torn page is kept or
+ * lost independently. One in SECTORS_PER_TORN sectors is itself only partly written.
  */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
@@ -323,8 +322,8 @@ uint64_t image_acked(const struct image *image)
 /* ---- state after a power cut ---- */
 
 /*
- * For each sector of the file, randomly chooses how many of the unsynced operations reached the
- * disk, counting from the oldest. The caller frees the returned array.
+ * Chooses a random number n for each sector of the file. Only the first n unsynced operations reach
+ * that sector on disk. Returns the numbers in an array that the caller frees.
  */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
 {

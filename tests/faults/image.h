@@ -2,8 +2,8 @@
  * A model of the disk, called an image. The model replays a journal of file operations (see
  * journal.h) and produces the directories that a power cut could leave.
  *
- * The model is the weakest that POSIX allows, assuming that a directory's changes reach the disk in
- * order:
+ * The model gives only the guarantees of POSIX, plus one more: a directory's changes reach the disk
+ * in order. The rules are:
  *
  *   - File data is durable once an fsync of the file has returned, or if the write was
  *     synchronous. Until then, each sector independently holds any version written since the

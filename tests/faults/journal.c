@@ -42,7 +42,10 @@ void journal_reset(struct journal *journal, const char *root)
 
 bool journal_find(struct journal *journal, uint64_t device, uint64_t inode, uint32_t *out)
 {
-    /* Search from the most recently registered file, because inode numbers are reused. */
+    /*
+     * Search the newest files first, because a new file can reuse the inode number of a deleted
+     * file.
+     */
     for (size_t i = journal->file_count; i-- > 0;) {
         if (journal->files[i].inode == inode && journal->files[i].device == device) {
             *out = (uint32_t)i;

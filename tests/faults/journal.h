@@ -47,8 +47,8 @@ struct op {
     enum op_kind kind;
     bool durable;
     /*
-     * True if the write failed. Reads do not return the data of a failed write, but a simulated
-     * power cut can still leave parts of that data in the file.
+     * True if the write failed. Its data is not visible to reads, but part of it can still appear
+     * in the file after a simulated power cut.
      */
     bool failed;
     uint32_t file; /* Index into journal.files. */

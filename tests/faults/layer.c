@@ -297,9 +297,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If a simulated SIGKILL is due, exit now, before open() creates or truncates the file.
-             * Recording the operation also checks for a due SIGKILL, but open() is recorded only
-             * after the file has changed.
+             * If a simulated SIGKILL is due, exit before open() creates or truncates the file. The
+             * usual check runs when the operation is recorded, which for open() is after the file
+             * has changed.
              */
             exit_if_kill_due();
         }
@@ -531,8 +531,8 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
 }
 
 /*
- * Replaces writev(). If the file's operations are being recorded, each buffer becomes a separate
- * write. This adds no unrealistic outcomes, because a power cut can also keep only part of a real
+ * Replaces writev(). For a file whose operations are recorded, each buffer becomes a separate
+ * write. A power cut can then keep only some of the buffers, but that is also true of a real
  * writev().
  */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
@@ -628,9 +628,9 @@ int posix_fallocate(int fd, off_t offset, off_t len_bytes)
 /* ---- syncing --------------------------------------------------------------------------------- */
 
 /*
- * Simulates waiting for the writeback of a file whose operations are being recorded, and makes the
- * file durable if is_sync is set. As on Linux, a failure is reported only once, and no later call
- * writes the lost data.
+ * Simulates waiting until a file's cached data is written to disk. If is_sync is set, also records
+ * the file as durable. An injected failure behaves as on Linux: it is reported only once, and later
+ * calls do not write the lost data.
  */
 static int wait_for_writeback(int fd, bool is_sync)
 {
@@ -671,9 +671,8 @@ int fdatasync(int fd)
 }
 
 /*
- * sync_file_range() makes nothing durable, but it can hide an error from a later fsync. If the call
- * waits for writeback, it reports any pending writeback error, and that error is not reported
- * again.
+ * sync_file_range() makes nothing durable, but it can hide an error from a later fsync. Linux
+ * reports a writeback error only once, to the first call that waits for writeback.
  */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {

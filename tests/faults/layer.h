@@ -17,8 +17,8 @@
 
 /*
  * Starts recording the file operations under the directory journal->root, and starts injecting
- * journal->fault. `image` must model the disk as it was when the journal began. After a failed
- * fsync, a file's real content is taken from that model.
+ * journal->fault. `image` is a model of the disk at the start of the journal. It is used to
+ * determine what a file contains after a failed fsync.
  */
 void layer_start(struct journal *journal, struct image *image);
 

@@ -26,9 +26,9 @@
 #define CUTS_PER_POINT 4
 
 /*
- * After about one in every CUTS_PER_RESUME power cuts, the workload is resumed from the surviving
- * files. The resumed run is tested with about CUTS_AFTER_RESUME further power cuts. A run that
- * resumes after a process kill is tested with about CUTS_AFTER_KILL power cuts.
+ * The workload is resumed after about one in CUTS_PER_RESUME power cuts. Each such resumed run gets
+ * about CUTS_AFTER_RESUME further power cuts. A run that resumes after a process kill gets about
+ * CUTS_AFTER_KILL power cuts.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
@@ -160,8 +160,8 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of the `total` test cases to run. options->effort limits how often the
- * workload's files are reopened, and each test case reopens them `reopenings` times.
+ * Returns how many of the `total` test cases fit in the budget options->effort. The budget counts
+ * how often the workload's files are reopened. One test case reopens them `reopenings` times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -328,8 +328,9 @@ static bool kill_at(struct run *run, uint64_t nth)
         .armed = true, .kill = true, .nth = nth, .no_direct_io = run->workload->no_direct_io};
     if (child_run(run->workload, &run->live, journal, image) != CHILD_KILLED) {
         /*
-         * The process was not killed. This is acceptable only if the workload finished before its
-         * nth file operation, which can happen because thread scheduling varies.
+         * The kill was planned for the nth file operation but did not happen. The number of
+         * operations varies with thread scheduling, so this is acceptable if the workload finished
+         * successfully.
          */
         good = journal->result.finished && journal->result.status == MS_OK;
         image_destroy(image);
@@ -415,9 +416,8 @@ static const char *failure_text(const struct failure *failure, uint64_t nth, cha
 }
 
 /*
- * Returns true if a run's result is acceptable for the injected failure. Acceptable results are
- * success, and the I/O, disk space or memory error that matches the failure. An error must have a
- * message.
+ * Returns true if a run's result is acceptable after the injected failure. The run must either
+ * succeed or return a matching error (I/O, disk space or memory) with a message.
  */
 static bool is_acceptable(const struct failure *failure, const struct run_result *result)
 {
@@ -471,9 +471,9 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * Prepares the directories for a run with an injected call failure. Normally they start empty. To
- * test failures during recovery, they instead hold the files of a process that was killed halfway
- * through the workload.
+ * Prepares the directories for a run in which a call will be made to fail. They normally start
+ * empty. If run->half_way is set, they hold the files of a process that was killed halfway through
+ * the workload, so the run also tests failures during recovery.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -547,8 +547,8 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /*
-     * A run with a persistent failure takes longer, because the code under test waits for the
-     * failure to end. Such a run therefore counts more against options->effort.
+     * A persistent failure makes a run slower, because the code under test waits for the failure to
+     * end. Such a run therefore uses more of the budget options->effort.
      */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
@@ -557,9 +557,8 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * Test only a random sample of the first `total` calls, where `total` is the number of
-         * calls in a run without faults. This run might make more calls than that, and each of
-         * those is tested.
+         * A run without faults makes `total` calls. Test a random sample of those calls, and test
+         * every call beyond them.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
@@ -636,8 +635,8 @@ bool sweep(const struct workload *workload, const struct sweep_options *options,
     (void)snprintf(run.cut.memory, sizeof(run.cut.memory), "%s/cut-memory", options->scratch);
     *tally = (struct tally){0};
     /*
-     * sweep_cuts() also counts the workload's file operations, so it runs even if power cuts were
-     * not selected.
+     * Always call sweep_cuts(), even if power cuts were not selected. It counts the workload's file
+     * operations, and the other sweeps need those counts.
      */
     (void)(sweep_cuts(&run) && (!options->parts[SWEEP_KILLS] || sweep_kills(&run)) &&
            (!options->parts[SWEEP_FAILURES] || sweep_failures(&run)));

@@ -23,8 +23,8 @@ struct sweep_options {
     enum call call; /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
     /*
-     * Limit on the work in each part of the test, or 0 for no limit. A workload's files are
-     * reopened at most this many times, divided by the workload's `cost`.
+     * Budget for each part of the test, or 0 for no limit. Each part reopens a workload's files at
+     * most effort / cost times, where `cost` is a field of the workload.
      */
     uint64_t effort;
     /* Number of processes that share the workload's test cases for kills and failing calls. */
@@ -49,8 +49,8 @@ struct tally {
     uint64_t failures;    /* Number of runs with a failing system call. */
     uint64_t allocations; /* Number of runs with a failing allocation. */
     /*
-     * Estimated number of runs with an injected call failure that are needed to test every call.
-     * This is the total for all processes that share the workload.
+     * Estimated number of runs needed to make every call fail once. The number covers all test
+     * processes that share the workload.
      */
     uint64_t expected;
     uint64_t bad;

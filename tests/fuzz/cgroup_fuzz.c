@@ -1,9 +1,10 @@
 /*
- * Fuzzes the search for the cgroup's memory limit. Any contents of the files must produce either a
- * plausible limit or none.
+ * Fuzzes the search for the cgroup's memory limit. Any file contents must produce either a
+ * plausible limit or no limit.
  *
- * The input is the contents of the files in `names`, separated by "|". All files are in the working
- * directory, so a mountinfo line with the mount point "." leads to the files with the limits.
+ * The input holds the contents of the files listed in `names`, separated by "|". The files are
+ * created in the working directory. To reach the limit files, the fuzzed mountinfo must give "." as
+ * the mount point.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -88,8 +88,8 @@ void disk_lose(struct record_list *records);
 void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index keep_after);
 /*
  * Rebuilds the state machine from the snapshot and the log, up to the stored commit index. Stops
- * before a membership change if the resulting configuration is not on disk, because only raftd can
- * compute that configuration.
+ * early at a membership change whose resulting configuration is not on disk. storaged cannot
+ * compute that configuration without raftd.
  */
 void disk_rebuild(const struct disk *disk, struct machine *machine);
 

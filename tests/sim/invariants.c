@@ -188,8 +188,8 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
     }
     if (index <= node->disk.snapshot.applied || index < node->disk.log.base_index) {
         /*
-         * The node's snapshot or compacted log covers this entry, so the entry is committed. It was
-         * checked when it was applied.
+         * The node has a snapshot or has compacted its log beyond this index. The entry needs no
+         * check, because it was already checked when it was applied.
          */
         return true;
     }
@@ -283,8 +283,8 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 
 /*
  * Returns true if the node's log has a committed membership change that the node has not applied.
- * Entries that conflict with the committed log do not count, because the Raft core is about to
- * replace them.
+ * Ignores an entry that differs from the one that the cluster committed at the same index, because
+ * the Raft core is about to replace it.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {
@@ -468,9 +468,9 @@ static void check_vote(struct sim *sim, const struct sim_node *node,
     }
     if (message->term <= node->forgotten_term) {
         /*
-         * Skip the check for a double vote. This machine replaced an earlier one with the same node
-         * id, and cannot know how that machine voted in this term. A second vote is harmless,
-         * because it can no longer elect another candidate in this term.
+         * Allow a second vote in this term. The first vote came from an earlier machine with the
+         * same node id, so this machine cannot know about it. The simulation replaces a machine
+         * only when no node relies on its votes anymore.
          */
         return;
     }

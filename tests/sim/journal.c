@@ -171,8 +171,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * Returns true if the log on disk ends with an entry or snapshot from `write`. The log on disk ends
- * at index `last` with term `term`. Sets *entries to the number of entries of `write` that are on
+ * Returns true if the last item of the log on disk, given by index `last` and term `term`, is an
+ * entry or snapshot of `write`. Sets *entries to the number of that write's entries that are on
  * disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)

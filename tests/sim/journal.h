@@ -73,9 +73,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* Determines which writes must be resent after storaged has restarted. */
 void journal_resume(struct journal *journal, const struct disk *disk);
 /*
- * Returns the highest log index up to which the entries on disk are settled, which means that no
- * pending write will replace them. Later entries might be replaced by a pending snapshot or by
- * pending entries of a later term.
+ * Returns the highest log index on disk that no pending write will replace. Entries after that
+ * index might be replaced by a pending snapshot or by pending entries of a later term.
  */
 raft_index journal_settled(const struct journal *journal);
 /*

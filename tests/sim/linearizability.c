@@ -282,9 +282,9 @@ static void accept(struct shrink *shrink, size_t count)
 }
 
 /*
- * Returns true if the operation had no effect, so that it can be removed from a counterexample. A
- * write is never removed, because a read of its value would then look like a new violation. Only
- * its response can be dropped.
+ * Returns true if the operation changed nothing. Only such operations can be removed when a
+ * counterexample is shrunk. Removing a write would create a false violation if another operation
+ * read its value.
  */
 static bool is_read_only(const struct lin_operation *operation)
 {
@@ -362,9 +362,9 @@ static void shrink_end(struct shrink *shrink)
 }
 
 /*
- * Copies the history, dropping the responses of the `count` operations that start at `first`.
- * Returns the copy's length. Of those operations, the read-only ones are removed entirely. The
- * writes stay, and keep their revisions only if keep_revisions is set.
+ * Copies the history and weakens the `count` operations that start at index `first`. A read-only
+ * operation is removed. A write loses its response, and also its revision unless keep_revisions is
+ * set. Returns the copy's length.
  */
 static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bool keep_revisions)
 {
@@ -415,9 +415,8 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * The first check omitted the revisions of the writes whose responses were dropped.
-                 * It might have reached the search limit without a result, so try again with those
-                 * revisions kept.
+                 * Try again, this time keeping the revisions of the writes. Without the revisions,
+                 * the first check had more orders to search and might have hit the search limit.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);
@@ -430,8 +429,8 @@ static void shrink_responses(struct shrink *shrink)
 }
 
 /*
- * Returns true if a GET returned the value of this pending write (a write without a response). The
- * explanation of a violation must list such a write.
+ * Returns true if a GET returned the value written by `operation`, a write that got no response.
+ * Such a write must be listed when a violation is explained.
  */
 static bool is_shown(const struct shrink *shrink, const struct lin_operation *operation)
 {

@@ -1,13 +1,13 @@
 /*
- * Linearizability checker for recorded client histories.
+ * Linearizability checker for recorded client histories, either simulated or real.
  *
  * The checker uses the search of Wing and Gong (JPDC 1993) with Lowe's memoization of visited
- * states (CPE 2017). It checks one key at a time, because a history is linearizable if the
- * operations on each register are linearizable (Herlihy and Wing, TOPLAS 1990, 3.3). Revisions are
- * global, so their order is also checked across keys.
+ * states (CPE 2017). Each key is checked separately, because a history is linearizable if each
+ * key's history is (Herlihy and Wing, TOPLAS 1990, 3.3). One further check verifies the order of
+ * revisions across all keys.
  *
- * The model is a set of registers with conditional operations. Ranges, transactions and leases are
- * not supported. The history may be simulated or real. The checker keeps no state between calls.
+ * Each key is modeled as a register with conditional operations. Ranges, transactions and leases
+ * are not supported. The checker keeps no state between calls.
  */
 #ifndef METASTORE_TESTS_SIM_LINEARIZABILITY_H
 #define METASTORE_TESTS_SIM_LINEARIZABILITY_H
@@ -58,8 +58,8 @@ struct lin_operation {
     uint64_t value;
     uint64_t expected; /* The revision required by LIN_IF_REVISION. */
     /*
-     * The modification revision, or 0 if it is not known. For LIN_DONE, this is the revision in the
-     * response. For LIN_UNKNOWN, this is the revision that the write has if it took effect.
+     * The modification revision, or 0 if it is not known. For LIN_DONE, it comes from the response.
+     * For LIN_UNKNOWN, it applies only if the write took effect.
      */
     uint64_t revision;
     uint64_t invoked;
@@ -101,8 +101,8 @@ struct lin_report {
 
 /*
  * Checks a history of `count` operations, given in any order. `limits` may be NULL. A violation on
- * any key takes precedence over an undecided key. For a violation, the report lists a small subset
- * of operations that is already not linearizable.
+ * one key is reported even if the search gave up on another key. The report then lists a few
+ * operations that are enough to show the violation.
  *
  *   MS_OK      The check ran, and *report holds the result.
  *   MS_EINVAL  An operation is invalid, for example it returned before it was invoked.

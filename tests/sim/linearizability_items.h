@@ -120,12 +120,12 @@ void lin_items_fini(struct lin_items *items);
 enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *state);
 
 /*
- * Iterates over the revisions that a write could have if it ran in `state`. Set *choice to 0 before
+ * Iterates over the revisions that a write could get if it ran in `state`. Set *choice to 0 before
  * the first call. Returns false when no candidates are left.
  *
- * If the write's revision is unknown, the candidates are the revisions in the history that the
- * write could have produced. One more candidate is the smallest revision that is above that of
- * `state` and does not appear in the history.
+ * A write with an unknown revision has several candidates. The first is the lowest revision above
+ * state->revision that does not appear in the history. The others are the revisions in the history
+ * that this write could have produced.
  */
 bool lin_items_next_revision(const struct lin_items *items, const struct lin_item *item,
                              const struct lin_state *state, size_t *choice, uint64_t *revision);

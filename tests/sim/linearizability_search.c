@@ -1,11 +1,11 @@
 /*
  * Depth-first search for a linearization, with memoization.
  *
- * A search node is a set of ordered operations and the key's state after them. An operation is
- * "completed" if it has a response, and "pending" otherwise. An operation can come next if no
- * remaining operation returned before it was invoked. The search succeeds when all completed
- * operations are ordered. A pending operation may take effect at any time after its invocation, or
- * never.
+ * A search node consists of the operations that have been put in order so far, and the key's state
+ * after them. An operation is "completed" if it has a response, and "pending" otherwise. An
+ * operation can come next if no remaining operation returned before it was invoked. The search
+ * succeeds when all completed operations are ordered. A pending operation may take effect at any
+ * time after its invocation, or never.
  *
  * The following rules prune the search without changing its result:
  *
@@ -22,9 +22,9 @@
  * If a write's revision is unknown, it can be any revision above the previous write's. The search
  * tries each relevant candidate from lin_items_next_revision().
  *
- * The search can reach its limits if it uses a pending write early and needs it much later, because
- * it then backtracks through everything in between. lin_search() postpones such a write and
- * retries.
+ * The search sometimes places a pending write much too early. Correcting that means backtracking
+ * through all later choices, which can exceed the search limits. lin_search() then retries with
+ * that write postponed.
  */
 #include "tests/sim/linearizability_search.h"
 
@@ -98,8 +98,9 @@ struct node {
 };
 
 /*
- * A write without a response that the search should postpone in a retry. The search ordered this
- * write too early, so the write was no longer available when a later operation needed it.
+ * A write that a retry of the search should place later. The write has no response, so it could
+ * have taken effect at any time. The failed search placed it too early to explain a later
+ * operation.
  */
 struct postponement {
     /* The write's index in the input array, or SIZE_MAX if there is no write to postpone. */
@@ -208,8 +209,8 @@ static int grow_visits(struct search *search)
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
     /*
-     * Stop at the first visit that is on the search stack. That visit and its predecessors lie on
-     * the current search path, so the current node has used their writes too.
+     * Stop at the first visit that is still on the search stack. The current node descends from
+     * that visit, so it has used all of that visit's pending writes.
      */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
@@ -422,14 +423,14 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 }
 
 /*
- * Returns true if `item` would overwrite the preceding pending write before any operation depends
- * on that write. Such a branch can be skipped, because the search also reaches the same state
- * without that write.
+ * Returns true if the search can skip `item` as the next operation. That is the case if `item`
+ * would overwrite a write that has no response and that no operation has observed. Another branch
+ * of the search omits that write and reaches the same state.
  */
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
-    /* If `idle` is set, a write led to this node, so the node has a parent on the stack. */
+    /* `idle` is never set for the root node, so the parent at depth - 2 exists. */
     return node->idle &&
            lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
@@ -513,9 +514,9 @@ static void ascend(struct search *search)
 }
 
 /*
- * Chooses a write to postpone in a retry. Does nothing unless this dead end is the deepest so far.
- * The chosen write has no response, has already been ordered, and would let the search continue if
- * it came here instead. If several writes qualify, the latest is chosen.
+ * At the deepest dead end so far, chooses a write that a retry of the search should place later.
+ * The candidates are the writes without a response that were already placed. Chooses the latest
+ * candidate that would let the search continue if it were moved here.
  */
 static void note_dead_end(struct search *search)
 {
@@ -649,9 +650,9 @@ int lin_search(const struct lin_operation *operations, size_t count,
         rc = search_once(stricter, count, limits, &retried, steps, &postponement);
     }
     /*
-     * Accept a retry's result only if it found a linearization. Postponing a write adds a
-     * constraint, so that linearization is also valid for the original history. A violation proves
-     * nothing, because the added constraint could have caused it.
+     * Use the retry's result only if it found a linearization. The retry ran with an extra
+     * constraint, the postponed write. A linearization is valid without that constraint too, but a
+     * violation might be caused by the constraint alone.
      */
     if (rc == MS_OK && retried == LIN_OK) {
         *result = LIN_OK;

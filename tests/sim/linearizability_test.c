@@ -247,8 +247,8 @@ Test(linearizability, pending_delete_explains_one_absence)
 Test(linearizability, revision_of_a_lost_write_is_found_by_elimination)
 {
     /*
-     * The read shows that the unacknowledged write got revision 4, so it was correct to reject the
-     * conditional operation.
+     * The read shows that the write without a response took effect at revision 4. That write
+     * explains why the conditional operation was rejected.
      */
     struct lin_operation history[] = {
         PUT(1, 1, 2, 7),

@@ -58,8 +58,8 @@ void machine_apply(struct machine *machine, const struct raft_entry *entry,
     memcpy(command, entry->data, sizeof(*command));
     if (command->seq < machine->sessions[command->client_id].ack) {
         /*
-         * The client has already acknowledged this command's result or abandoned the command, so do
-         * not execute it.
+         * Do not execute this old command. Its client has moved on, after either receiving the
+         * result or giving up.
          */
         return;
     }

@@ -22,9 +22,9 @@
 #define UNDECIDED_PERCENT_MAX 1
 
 /*
- * Seeds that expose rare bugs, each with a comment that describes the bug. These seeds always run
- * first. If you change how the simulation draws random numbers, the seeds produce different runs.
- * In that case, run `make mutations` to check that the bugs are still detected.
+ * Seeds that expose rare bugs. They always run first. Any change in how the simulation draws random
+ * numbers makes these seeds produce different runs. After such a change, run `make mutations` to
+ * check that the bugs are still detected.
  */
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */

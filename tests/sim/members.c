@@ -204,10 +204,12 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if a re-added `member` can safely be replaced by a new machine with an empty disk.
- * This is safe once no node relies on the old machine's votes or entries. Two conditions ensure
- * that. The old machine's term must not exceed the term of `node`. Apart from these two, no node
- * may have `member` in its configuration.
+ * Returns true if `member` can safely be replaced by a machine with an empty disk. `node` has just
+ * applied the change that adds `member` again.
+ *
+ * The replacement is safe if no node relies on the old machine's votes or entries. Two conditions
+ * ensure that. The old machine's term must not exceed the term of `node`. No third node may have
+ * `member` in its configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -254,7 +256,7 @@ static void transfer(struct sim *sim, struct sim_node *node)
     node_id target = sim_any_node(sim)->id;
 
     REPORT(node->id, "is asked to transfer leadership", "", "target", target);
-    /* The simulation does not depend on the node forgetting its leader, so ignore errors. */
+    /* The simulation does not need the transfer to succeed, so ignore errors. */
     (void)MEMORY_TRY(node, raft_transfer_leader(node->raft, target));
     node_refresh_status(sim, node);
     node_touch(sim, node);
@@ -271,7 +273,7 @@ void members_change(struct sim *sim)
         transfer(sim, node);
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
-        /* The simulation does not depend on the node forgetting its leader, so ignore errors. */
+        /* The simulation does not need the transfer to succeed, so ignore errors. */
         (void)MEMORY_TRY(node, raft_forget_leader(node->raft));
         node_refresh_status(sim, node);
         node_touch(sim, node);

@@ -26,9 +26,8 @@ void memory_draw(struct sim *sim)
         choices[test_random_below(&sim->memory_random, sizeof(choices) / sizeof(choices[0]))];
     if (sim->profile.core_lease) {
         /*
-         * Inject no allocation failures in a run with RAFT_READ_LEASE. An allocation failure can
-         * make a node skip a tick. That acts like clock drift, which this read mode does not
-         * tolerate.
+         * Inject no allocation failures in a run with RAFT_READ_LEASE. That read mode needs
+         * accurate clocks, and an allocation failure can make a node miss a tick.
          */
         sim->profile.alloc_failure_permille = 0;
     }

@@ -87,10 +87,9 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
 }
 
 /*
- * Returns true if the recipient would mistake this vote for one from a replaced machine. That
- * happens if the sender is a new machine with the same node id, and the recipient has not yet
- * applied the membership change that added the sender. Real nodes detect this by comparing data
- * directory ids.
+ * Returns true if this vote comes from a new machine that the recipient does not know yet. The new
+ * machine reuses a node id, so the recipient would credit the vote to the old machine. Real nodes
+ * detect this by comparing data directory ids.
  */
 static bool is_vote_from_replacement(struct sim *sim, const struct sim_node *to,
                                      const struct raft_message *packet)

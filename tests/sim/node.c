@@ -320,9 +320,9 @@ void node_start_storage(struct sim *sim, struct sim_node *node)
 }
 
 /*
- * Randomly lowers the commit index on disk, but never below the bootstrap entries. A real crash can
- * have the same effect, because a new commit index is not synced by itself and can be lost in a
- * torn write. Raft must stay safe when this happens.
+ * Randomly lowers the commit index on disk, but never below the bootstrap entries. This simulates a
+ * crash that loses the latest commit index, which is possible because updating it does not trigger
+ * an fsync. Raft must stay safe when this happens.
  */
 static void roll_back_commit(struct sim *sim, struct disk *disk)
 {

@@ -1,9 +1,9 @@
 /*
  * Applies committed entries to the simulated state machine.
  *
- * A configuration change is first passed to the Raft core, and the resulting configuration is
- * written to the log. The state machine applies the entry only when that write is durable, so a
- * rebuild always finds the right configuration.
+ * A membership change takes three steps. The Raft core computes the new configuration. That
+ * configuration is written to the log. When the write is durable, the state machine applies the
+ * entry. A rebuild after a crash therefore finds a configuration for every applied change.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -135,9 +135,9 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * No configuration is being written for this membership change, for one of two reasons. If
-         * the change was invalid, the entry can be applied now. If a received snapshot includes the
-         * change, the entry must wait until that snapshot is durable.
+         * This membership change has no pending configuration write. Either the change was invalid,
+         * or a received snapshot already includes it. An invalid change can be applied now. A
+         * change in a snapshot must wait until the snapshot is durable.
          */
         return entry->index > node->snapshot_seen;
     }
@@ -209,8 +209,8 @@ void node_apply_leftovers(struct sim *sim, struct sim_node *node)
     uint64_t budget = sim_below(sim, 6);
 
     /*
-     * Stop at the next configuration change, because the crashed raftd had not sent that entry or
-     * any later entry to storaged.
+     * After raftd crashes, storaged can still apply the entries that it has received. Stop at the
+     * next membership change, because raftd had not sent that entry yet.
      */
     while (node->storage_up && item != NULL && item->done < item->message.entries.count &&
            budget > 0) {

@@ -80,8 +80,8 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
     }
     if (check_conf_digest(&node->disk.snapshot.conf) != check_conf_digest(&node->machine.conf)) {
         /*
-         * The configuration has changed since the snapshot was taken. A member that is missing from
-         * the snapshot's configuration would reject the snapshot, so request a newer one.
+         * The configuration has changed since the snapshot was taken, so request a newer snapshot.
+         * A recipient rejects a snapshot whose configuration does not include that recipient.
          */
         node_want_snapshot(node->sim, node);
         return MS_EAGAIN;
@@ -191,9 +191,10 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * Stores the commit index in the status page, which survives a raftd crash. The stored index must
- * not cover entries on disk that are about to be replaced, so a follower caps it at
- * journal_settled(). A leader needs no cap, because it never replaces its entries.
+ * Stores the commit index in the status page, which survives a raftd crash. A follower's disk can
+ * hold old entries that are about to be replaced, and those must not appear committed. A follower
+ * therefore caps the index at journal_settled(). A leader never replaces its entries, so it needs
+ * no cap.
  */
 static void publish(struct sim_node *node)
 {
@@ -226,9 +227,8 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Store the commit index in the status page after the Raft core's messages are routed, but
-     * before any is delivered. Routing queues the log writes, which tell publish() which entries
-     * are about to be replaced.
+     * Call publish() after route(). publish() must know which entries the log writes will replace,
+     * and route() queues those writes. No message has been delivered yet at this point.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -341,8 +341,9 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     if (sim->profile.lease && node_clock(sim, node) < node->ignore_votes_until &&
         (message->type == RAFT_MSG_VOTE || message->type == RAFT_MSG_PRE_VOTE)) {
         /*
-         * Ignore the vote request. Before it crashed, this node might have confirmed a leader lease
-         * that is still valid. Its vote could elect a second leader during that lease.
+         * Ignore the vote request. Before its crash, this node might have promised a leader not to
+         * vote until the leader's lease ends. A vote now could elect a second leader during that
+         * lease.
          */
         REPORT(node->id, "ignores vote request", "", "to term", message->from, message->term);
         return;
@@ -358,8 +359,8 @@ void node_receive(struct sim *sim, struct sim_node *node, const struct raft_mess
     }
     if (message->type == RAFT_MSG_SNAP) {
         /*
-         * Process the snapshot immediately, because the core has already switched to the snapshot's
-         * configuration.
+         * Process the Raft core's output now rather than later, because the core has already
+         * switched to the snapshot's configuration.
          */
         node_work(sim, node);
     } else {

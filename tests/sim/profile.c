@@ -1,8 +1,8 @@
 /*
  * Derives a run's configuration and fault rates from its seed.
  *
- * Each run enables only some kinds of faults. Some situations are rare when everything fails at
- * once, but common when only a few things fail.
+ * Each run enables only some kinds of faults, because some situations rarely arise when all kinds
+ * are active at once.
  */
 #include "tests/sim/sim.h"
 
@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * Configures a run that uses RAFT_READ_LEASE. The run has no faults, because that mode is unsafe
- * under partitions: a partitioned leader keeps serving reads until its next quorum check. The
- * leader changes only through leadership transfers and member removals.
+ * Configures a run that uses RAFT_READ_LEASE. That mode is unsafe under faults, because a
+ * partitioned leader keeps serving reads until its next quorum check. The run therefore has no
+ * faults. Only leadership transfers and member removals change the leader.
  */
 static void draw_core_lease(struct sim *sim)
 {
@@ -73,8 +73,8 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Randomly sets the Raft core options that have non-default values in production. A separate random
- * generator is used, so that the other random choices of a seed do not change.
+ * Randomly chooses the Raft core options that production changes from their defaults. Uses a
+ * separate random generator, so that a seed's other random choices are not affected.
  */
 static void draw_options(struct sim *sim)
 {

@@ -140,9 +140,9 @@ void report_fail(const char *invariant, const char *format, ...)
 }
 
 /*
- * Signal handler that reports a crash. Using stdio is safe here, although stdio is not
- * async-signal-safe. The crash occurs in the Raft core, which never uses stdio, so the signal
- * cannot interrupt a stdio call.
+ * Signal handler that reports a crash in the Raft core. stdio is normally unsafe in a signal
+ * handler, because the signal might interrupt a stdio call. That cannot happen here, because the
+ * Raft core never uses stdio.
  */
 static void crashed(int number)
 {

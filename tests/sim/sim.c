@@ -19,9 +19,8 @@
  */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * For each log entry that a member is missing, the cluster gets this much extra time to recover,
- * plus one network round trip. Catching up is slow if the run allows only one entry per message and
- * one message in flight.
+ * Extra recovery time for each log entry that a member is missing. One network round trip per entry
+ * is added as well. This time is needed in runs that replicate only one entry at a time.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 

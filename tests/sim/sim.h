@@ -320,8 +320,9 @@ void node_destroy(struct sim_node *node);
  */
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /*
- * Updates whether the node is allowed to campaign. A node is not allowed to campaign until it has
- * applied the membership change that added its current machine to the cluster.
+ * Updates whether the node is allowed to campaign. A node can campaign only after it has applied
+ * the membership change that added it. If the node id was reused, the change that added the earlier
+ * machine does not count.
  */
 void node_update_candidacy(struct sim_node *node);
 /*
@@ -443,8 +444,9 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the membership change at `index` is applied for the first time on any node. Sometimes
- * schedules a removed member to be added again, and sometimes gives an added member a new machine.
+ * Called when the first node applies the membership change at `index`. If the change removed a
+ * member, sometimes schedules adding it again. If the change added a member, sometimes replaces
+ * that member's machine with a new one.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);

@@ -66,12 +66,12 @@ static void print_log_tail(const struct node *node)
 }
 
 /*
- * Runs the cleanup process (the reaper). It waits until the test closes its end of the pipe, and
- * then removes the node's directories. This is a separate process because the test might have
- * entered its own mount namespace.
+ * Main function of the reaper, a process that removes the node's directories when the test closes
+ * its end of the pipe. The cleanup needs a separate process, because the test might have entered
+ * its own mount namespace.
  *
- * A test that finishes normally writes one byte before closing the pipe. If that byte is missing,
- * the test has died, and the reaper prints the node's log output.
+ * A test that finishes normally first writes one byte to the pipe. Without that byte, the reaper
+ * assumes that the test died and prints the node's log output.
  */
 static void run_reaper(const struct node *node, int pipe_fd)
 {

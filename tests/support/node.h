@@ -110,8 +110,8 @@ void node_fini(struct node *node);
 bool node_is_sanitized(void);
 
 /*
- * Returns the --liveness-deadline for a test that gives a worker much work at once. The result is
- * the default deadline, or ten times as much under a sanitizer, which slows the worker down.
+ * Returns a value for --liveness-deadline in tests that load a worker heavily. This is the default
+ * deadline, or ten times the default in a sanitizer build, where workers are slower.
  */
 const char *node_liveness_deadline(void);
 

@@ -266,8 +266,8 @@ size_t traffic_count_lost(const struct traffic *traffic, const char *state)
             lost++;
         } else {
             /*
-             * The key listing in `state` has the same order as the writer's requests, so the search
-             * for the next key can start at this match.
+             * The keys in `state` are listed in the order in which they were written, so search for
+             * the next key from here.
              */
             state = at;
         }

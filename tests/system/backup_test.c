@@ -117,9 +117,8 @@ static long read_number(const char *url, const char *path)
 }
 
 /*
- * Asserts that a restored node has all writes to the key pair that were acknowledged before the
- * backup. Also asserts that the values of both keys come from one consistent state. See struct
- * pairs.
+ * Asserts that a restored node has every write that was acknowledged before the backup. Also
+ * asserts that the two test keys are consistent with each other, as described at struct pairs.
  */
 static void expect_pairs(const char *url, long acked_before, long acked_after)
 {
@@ -218,9 +217,9 @@ static uint64_t revision_after_restore(const char *value)
 }
 
 /*
- * A revision never identifies two different values. The test compares the original store, two
- * stores restored from the same backup file, and a store restored from a backup of a restored
- * store.
+ * No revision may be used for two different values, even across restores. The test compares four
+ * stores: the original, two restored from the same backup file, and one restored from a backup of a
+ * restored store.
  */
 Test(backup, revisions_are_never_reused)
 {
@@ -296,9 +295,9 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
 }
 
 /*
- * A restore normally derives its new revision from the clock. The first round uses --min-revision
- * to set a revision above that value. In the second round, a restore without --min-revision must
- * therefore print a warning.
+ * A restore normally derives its revision from the clock, and warns if the backup's revision is
+ * already higher. The first round uses --min-revision to push the revision beyond the clock. In the
+ * second round, a restore without that option must therefore warn.
  */
 Test(backup, a_restore_stays_above_the_minimum_revision)
 {
@@ -492,8 +491,8 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
         int status;
 
         /*
-         * Write new data so that the backup needs a new snapshot. In some rounds, suspend storaged
-         * first, so that only its replacement can write that snapshot.
+         * Write new data, so that the backup needs a new snapshot. In some rounds, also suspend
+         * storaged, so that it cannot write the snapshot before it is killed.
          */
         put_numbers(1 + round);
         if (stopped) {

@@ -200,8 +200,8 @@ static bool put_is_accepted(unsigned at)
 }
 
 /*
- * When a majority of the members have full disks, the leader rejects puts even though its own disk
- * has space. This preserves the followers' remaining space for deletes.
+ * If a majority of the members are out of disk space, the leader rejects puts even though its own
+ * disk has space. The followers need the little space that they have left to log deletes.
  */
 Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
 {

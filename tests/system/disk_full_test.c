@@ -399,9 +399,9 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * Deletes must end a disk space shortage even when the Raft log is stored in RocksDB. In that
- * setup, the node has only estimates of the log's size and of the space that the next snapshot
- * needs.
+ * Deletes must end a disk space shortage even if the Raft log is stored in RocksDB. This case is
+ * harder, because the node can only estimate the size of the log and the space needed for the next
+ * snapshot.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
@@ -608,8 +608,9 @@ static int fill_with_small_keys(void)
 }
 
 /*
- * A delete of many keys needs more free space than those keys occupy. While neither memory nor the
- * disk has enough, the delete waits. It is applied as soon as the disk has enough space.
+ * Deleting many keys temporarily needs more space than the keys occupy. Here neither memory nor the
+ * disk has that much, so the delete waits. When the disk grows, the state moves to disk and the
+ * delete is applied.
  */
 Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
 {

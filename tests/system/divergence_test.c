@@ -92,9 +92,9 @@ static bool lists_alarm(size_t at, bool wanted)
 }
 
 /*
- * Waits until a state check has confirmed the state of every member, so that any two members can
- * outvote the third. Until then, a member whose state came from a snapshot does not count toward
- * such a majority.
+ * Waits until every member has passed a state check, which compares the members' state hashes. A
+ * member whose state came from a snapshot counts toward a majority only after it has passed one.
+ * Afterward, any two members can outvote the third.
  */
 static void wait_confirmed(void)
 {
@@ -274,9 +274,9 @@ Test(divergence, leader_and_follower_are_repaired_with_rocksdb)
 }
 
 /*
- * Two members are corrupted in different ways, so no state has a majority. A state check between
- * the two corruptions would repair the first member. To prevent that, checks start only afterward,
- * when the third member restarts with checks enabled.
+ * Two members are corrupted in different ways, so all three states differ. State checks are off at
+ * first, so that the first member is not repaired before the second is corrupted. The third member
+ * then restarts with state checks on.
  */
 Test(divergence, nothing_is_overwritten_without_a_majority)
 {
@@ -309,9 +309,9 @@ Test(divergence, nothing_is_overwritten_without_a_majority)
 }
 
 /*
- * Returns true once the member with array index *ctx is quarantined and the other members list its
- * alarm. The alarm can appear later than the quarantine, because it is raised only when the
- * member's state hash is committed.
+ * Returns true once the member at array index *ctx is quarantined and its alarm is visible on
+ * another member. The alarm can come later than the quarantine, because the member's state hash
+ * must first be committed through Raft.
  */
 static bool is_quarantined(const void *ctx)
 {
@@ -425,8 +425,9 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
     node_stop(node_at(1));
 
     /*
-     * Make both running members compact their logs beyond what the stopped member has. The PUTs
-     * fail, but each still adds a log entry, which leads to snapshots and log compaction.
+     * Make both running members compact away log entries that the stopped member needs. Each PUT
+     * fails but still adds a log entry, so the PUTs eventually trigger snapshots and log
+     * compaction.
      */
     for (size_t i = 0; i < NODES; i += 2) {
         WAIT_FOR(lists_alarm(i, true));
@@ -434,7 +435,10 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
         WAIT_FOR(request(i, "PUT", "/other", value) >= 500 &&
                  admin_status_number(node_at(i), "first_index") > applied + 10);
     }
-    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
+    /*
+     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
+     * compacted entries.
+     */
     (void)admin_kill_worker(node_at(0), "raftd", SIGKILL);
     (void)admin_kill_worker(node_at(2), "raftd", SIGKILL);
     cluster_spawn(&cluster, 1);
@@ -507,8 +511,8 @@ Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
     assert_corruption_repaired(0);
 
     /*
-     * The repair flushed the value to an SST file. Write the value again, so that the next startup
-     * must replay these writes and finds the corrupt SST file while doing so.
+     * The repair flushed the value to an SST file, which will be corrupted next. Write the value
+     * again. Replaying these writes makes the next startup read that file and find the corruption.
      */
     put_value();
     put_value();

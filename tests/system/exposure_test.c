@@ -48,8 +48,8 @@ Test(exposure, a_foreign_host_name_is_rejected_in_every_http_api)
     ASSERT_STATUS(send_with("GET", "/ui/", NULL, host), 421);
     ASSERT_STATUS(send_with("POST", "/v3/kv/deleterange", DELETE_ALL, host), 421);
     /*
-     * gRPC over HTTP/2 is exempt from the Host check. The gRPC content type alone must not be
-     * enough, because a web page can set any content type.
+     * gRPC requests over HTTP/2 skip the Host check. A request that only has the gRPC content type
+     * must still be checked, because a web page can set any content type.
      */
     ASSERT_STATUS(get_with("/k", host, "Content-Type: application/grpc"), 421);
     ASSERT_STATUS(send_with("GET", "/k", NULL, "Host: localhost"), 200);

@@ -113,9 +113,9 @@ static void wait_compacted(size_t at, uint64_t revision)
 }
 
 /*
- * Waits until the leader knows which revisions the follower's clients still need. Pauses until the
- * follower has sent its report, and then writes through the follower. The write follows the report
- * on the same connection, so its success proves that the report arrived.
+ * Waits until the leader has the follower's report of the revisions that its clients still need.
+ * Pauses until the report is sent, and then writes through the follower. The write uses the same
+ * peer connection as the report, so its success proves that the report arrived.
  */
 static void wait_reported(size_t follower)
 {

@@ -365,9 +365,9 @@ static int call_without_window(const char *path, const char *body)
 }
 
 /*
- * Memory must stay bounded when a client requests many ranges and reads no responses. The node
- * notices such a client only after producing a response. Range reads run interleaved in small
- * steps, so many are already in progress by then.
+ * Memory must stay bounded if a client requests many ranges and reads no responses. The node learns
+ * that the client is not reading only when the first response is ready. By then many other range
+ * reads have started, because they run concurrently.
  */
 Test(http2, unread_range_responses_are_bounded)
 {

@@ -1,8 +1,8 @@
 /*
- * Interrupts a node at each step of discarding the corrupt start of its Raft log (see
- * storaged/README.md). The node first saves its state, and then writes a log record saying that the
- * state is saved. If the node is interrupted after writing that record, it must recover. If it is
- * interrupted earlier, it must fail to start without destroying any data.
+ * Tests a node that discards the corrupt start of its Raft log (see storaged/README.md), and
+ * interrupts the node at each step. The node first saves its state, and then records in the log
+ * that it did so. After an interruption, the node must recover if that record was written.
+ * Otherwise it must fail to start and must not destroy any data.
  */
 #include <fcntl.h>
 #include <signal.h>

@@ -190,9 +190,9 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * A single node must stay available between the addition of a second member and that member's first
- * connection. The connection might never come, for example if the member's URL is wrong. When the
- * second member starts, it announces its real address.
+ * A single node must stay available after a second member is added, even if that member never
+ * connects. The test adds the member with a wrong URL. When the member starts, it announces its
+ * real address and joins.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {

@@ -18,8 +18,8 @@ enum {
     SLEEP_MS = 2500,
     /*
      * Time limit for a partitioned leader to step down. The leader checks its quorum once per
-     * election timeout. The first check can still pass on responses from before the partition, so
-     * only the second is certain to fail.
+     * election timeout. It can take two checks, because the first one still counts responses from
+     * before the partition.
      */
     STEP_DOWN_MS = 3 * ELECTION_TIMEOUT_MS
 };

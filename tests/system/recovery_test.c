@@ -525,9 +525,9 @@ static long last_replayed(void)
 }
 
 /*
- * Simulates a power failure, and makes the next storaged block before it replays the log. storaged
- * blocks on opening a file on which this function holds a file lease (see fcntl(2)). Close the
- * returned descriptor to unblock storaged.
+ * Simulates a power failure, and makes the next storaged block before it replays the log. To do so,
+ * takes a file lease (see fcntl(2)) on a file that storaged must open. Close the returned
+ * descriptor to unblock storaged.
  */
 static int cut_power_and_hold_storaged(void)
 {

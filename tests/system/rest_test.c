@@ -388,8 +388,8 @@ Test(rest, wrong_list_parameters_are_rejected)
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
         /*
-         * Status 200 is acceptable for two of the queries. The server is allowed to accept a
-         * duplicate "prefix" parameter, and to reduce a limit that is too large.
+         * Two of the queries are allowed to succeed. The server can reduce limit=10001 to its
+         * maximum, and it can accept the repeated "prefix" parameter.
          */
         if (http_get(client, path, &response) != 200) {
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);

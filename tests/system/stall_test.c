@@ -158,9 +158,9 @@ static double read_index_count(size_t at)
 }
 
 /*
- * Waits until the leader serves reads from its lease, which shows as reads succeeding for a while
- * without ReadIndex requests. A new leader does not do so at once. Its lease needs confirmation by
- * a quorum, and is interrupted by each membership change during bootstrap.
+ * Waits until the leader serves reads from its lease, that is, until reads succeed for a while
+ * without ReadIndex requests. This takes time after startup. A quorum must first confirm the lease,
+ * and each membership change during bootstrap interrupts it.
  */
 static void wait_lease(struct traffic *reader, size_t leader)
 {

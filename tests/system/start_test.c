@@ -162,8 +162,8 @@ Test(start, file_in_place_of_log_dir_exits_1)
 }
 
 /*
- * File permissions do not stop root from writing, so the test uses a directory under /proc if it
- * runs as root.
+ * The test needs a directory that cannot be written. root ignores file permissions, so as root the
+ * test uses a directory under /proc.
  */
 Test(start, read_only_data_dir_exits_1)
 {

@@ -76,10 +76,10 @@ static void put_at(size_t position, const char *key)
 }
 
 /*
- * After permanent quorum loss, a surviving member's log can hold acknowledged writes that the
- * member does not know to be committed. A restore from its data directory or from its local backup
- * must include those writes. Given several data directories, the restore picks the most up-to-date
- * one.
+ * After a permanent loss of quorum, a surviving member's log can have acknowledged writes beyond
+ * its commit index. A restore must include those writes, whether it uses the member's data
+ * directory or its local backup. Given several data directories, the restore picks the most
+ * up-to-date one.
  */
 Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
 {
@@ -137,8 +137,9 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /*
- * Each round restores the data of the previous round. A restore adds a log entry that makes the
- * revision jump ahead, so the later rounds replay a log that begins with such an entry.
+ * A restore replays the log, and each conditional write must have the same outcome as before. Each
+ * round restores the data of the previous round. Later rounds therefore also replay the revision
+ * jump that the previous restore added to the log.
  */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {

@@ -35,8 +35,8 @@ static void make_certificate(const char *name, const char *cert_path, const char
 }
 
 /*
- * Creates a client that trusts only ca_file, so a successful request identifies the server's
- * certificate.
+ * Creates a client that trusts only ca_file. A successful request thus proves that the server's
+ * certificate was issued by that CA.
  */
 static struct http_client *tls_client(const char *ca_file)
 {

@@ -19,7 +19,10 @@ Test(upgrade, older_build_stops_when_it_receives_a_newer_snapshot)
     while (status_number_at(1, "first_index") < 20) {
         put(1, "/k", "v");
     }
-    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
+    /*
+     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
+     * compacted entries.
+     */
     (void)admin_kill_worker(&peers[1].node, "raftd", SIGKILL);
     put(1, "/k", "v");
     ASSERT_CTL(ctl(1, "member add 2 %s --learner", peers[2].url), 0);

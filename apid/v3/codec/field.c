@@ -23,8 +23,9 @@ void *v3_field_set(const struct v3_field *field, void *message)
         uint32_t *which = (uint32_t *)((uint8_t *)message + field->which_offset);
 
         /*
-         * Clear the pointer to the nested message. All cases of a oneof share one union, so the
-         * pointer might still hold the bytes of a different case.
+         * A different case of the oneof is being selected, so clear the pointer to the nested
+         * message. The cases share one union, so the pointer might still hold bytes of the previous
+         * case.
          */
         if (*which != field->number && field->kind == V3_SUB) {
             *(void **)value = NULL;

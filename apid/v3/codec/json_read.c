@@ -223,8 +223,8 @@ static int read_list(struct reader *reader, const struct v3_field *field, void *
 }
 
 /*
- * Reads one name-value pair of a JSON object. *seen is a bit set that detects duplicate names. It
- * has one bit per message field, and uses bit 31 for the message's oneof.
+ * Reads one name-value pair of a JSON object. *seen has one bit for each field read so far, so that
+ * duplicates can be rejected. Bit 31 is set once any case of the message's oneof has been read.
  */
 static int read_member(struct reader *reader, const struct v3_type *type, void *message,
                        uint32_t *seen)

@@ -8,8 +8,8 @@
  *            {"error":...}, with an error code  a final {"error":...} line
  *
  * The returned responses can be passed to http_respond(), http_send() and http_end(). Their memory
- * is freed when the HTTP request ends. Each message of a streaming response has its own allocation
- * instead, because a stream can send any number of messages.
+ * is normally freed when the HTTP request ends. A stream can send any number of messages before
+ * then, so each streamed message is allocated separately.
  */
 #ifndef METASTORE_APID_V3_RPC_REPLY_H
 #define METASTORE_APID_V3_RPC_REPLY_H

@@ -9,8 +9,9 @@
 #include "common/be.h"
 
 /*
- * Limit on the arena memory for decoding a request. The limit exceeds the body size, because a list
- * of empty messages decodes to many times its encoded size.
+ * Limit on the arena memory for decoding a request. A decoded request can be much larger than its
+ * body. For example, each empty message in a list takes a few bytes in the body, but a whole struct
+ * in memory.
  */
 #define REQUEST_ARENA_BYTES(body_bytes) ((body_bytes) + ((size_t)1 << 20))
 /* Arena limit for building a response, which needs one struct per key. */
@@ -89,8 +90,9 @@ static void serve(struct rpc *rpc)
 }
 
 /*
- * Returns true if the request exceeds the size limit. Even a JSON request is measured in its
- * protobuf encoding. The JSON text would overstate the size of the resulting Raft log entry.
+ * Returns true if the request exceeds the size limit. The limit applies to the request's size in
+ * protobuf, even if it arrived as JSON. That size is closer to the size of the resulting Raft log
+ * entry.
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
@@ -283,9 +285,9 @@ void requests_resume(struct v3 *v3)
 /* ---- buffering request data ---- */
 
 /*
- * Returns the total size of the complete gRPC messages at the front of `body`. If a message is too
- * large, returns len_bytes instead. That message is then rejected at once, without waiting for the
- * rest of it.
+ * Returns the total size of the complete gRPC messages at the front of `body`. If a message's
+ * prefix announces a size above the limit, returns len_bytes. The message is then processed and
+ * rejected without waiting for the rest of it.
  */
 static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {

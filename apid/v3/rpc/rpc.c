@@ -320,12 +320,12 @@ const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
     struct ms_raft_status now;
 
     /*
-     * A restarting raftd can report a lower term than before. Keep the previous status in that
-     * case, because clients stop using a member whose term decreases.
+     * Ignore a status with a lower term than the previous status. raftd can report such a term
+     * while it restarts, and clients stop using a member whose term decreases.
      */
     if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
         /*
-         * Do not copy the large member list, because the Raft status is copied for every request
+         * Copy everything except the member list, which is large. This code runs for every request
          * and response.
          */
         memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));

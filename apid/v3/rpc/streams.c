@@ -25,8 +25,8 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
         /*
-         * A watch is ended only by an outage that is caused by this member. As in etcd, a watch
-         * stays open while there is no leader, for example during a partition.
+         * End a watch only if the outage is a fault of this member. As in etcd, a watch stays open
+         * while there is no leader, for example during a partition.
          */
         return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:
@@ -96,8 +96,8 @@ static void end_if_expired(struct rpc *rpc)
  * Sends a space character on a proxied JSON stream, so that the proxy does not close the stream as
  * idle. JSON allows whitespace between messages.
  *
- * A client that parses each HTTP chunk as one message would fail on the space. That is acceptable,
- * because such clients do not work behind a proxy anyway.
+ * The space would break a client that expects exactly one message per HTTP chunk. Such a client
+ * already fails behind a proxy, because proxies do not preserve chunk boundaries.
  */
 static void keep_proxy_alive(struct rpc *rpc)
 {

@@ -13,9 +13,10 @@
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
- * Ends the RPC with the status Unavailable if the RPC needs current data and this member cannot
- * serve it (see store_outage()). Returns true if the RPC was ended. If the only problem is a
- * missing leader, a watch is ended only if its client sent `hasleader: true`.
+ * Ends the RPC with the status Unavailable if it needs current data and this member has an outage
+ * (see store_outage()). Returns true if the RPC was ended.
+ *
+ * A missing leader does not end a watch, unless the client sent `hasleader: true`.
  */
 bool streams_end_for_outage(struct rpc *rpc);
 

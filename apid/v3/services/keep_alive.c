@@ -11,8 +11,8 @@
 #include "common/kv/result_code.h"
 
 /*
- * Limit on lease renewals in progress across all streams, so that renewals cannot delay other
- * writes for long. A stream with no renewal in progress may start one even at the limit.
+ * Limit on the lease renewals in progress across all streams, so that renewals cannot delay other
+ * writes for long. Each stream can always have one renewal in progress, even above this limit.
  */
 #define RENEWALS_MAX 256
 

@@ -102,7 +102,8 @@ static void respond_with_time(struct rpc *rpc, uint64_t remaining_ms)
         .header = rpc_header(rpc, state->info.revision), .id = request->id, .ttl = -1};
 
     /*
-     * A lease that has expired can still be renewed until it is revoked, so report it as existing.
+     * Report the lease as existing even if its time has run out. It can still be renewed until it
+     * is revoked.
      */
     if (state->info.status == MS_OK) {
         response.ttl = (int64_t)(remaining_ms / 1000);

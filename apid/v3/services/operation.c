@@ -16,9 +16,9 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Converts a Range filter such as max_mod_revision to an upper revision bound. A filter value of 0
- * means no limit. A negative value must match no key, which an unsigned upper bound cannot express.
- * In that case, the lower bound *lower is set to UINT64_MAX instead.
+ * Converts a Range filter such as max_mod_revision to an unsigned upper bound, where 0 means no
+ * limit. A negative filter must match no key, but no upper bound has that effect. For a negative
+ * filter, the function therefore sets the lower bound *lower to UINT64_MAX.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {

@@ -56,8 +56,7 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     ticket->rpc = rpc;
     ticket->options = *options;
     /*
-     * The wait queue's prefix is also the start of the ticket's key, so the prefix is stored only
-     * once.
+     * The ticket's key starts with the wait queue's prefix, so one copy of the prefix serves both.
      */
     ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
     at = ticket->data + queue->key_bytes;
@@ -278,16 +277,16 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if this ticket's write overwrote a key that another ticket still has to delete. That
- * ticket deletes the key only if its mod revision is unchanged, so its deletion will now fail. This
- * ticket must take over the deletion.
+ * Returns true if this ticket's write overwrote a key that an earlier, ended call left to be
+ * deleted. That deletion requires the key's old mod revision, so it will now fail. This ticket must
+ * take over the deletion.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
         /*
-         * Compare create revisions instead of keys. A ticket's write creates at most one key, so no
-         * two ticket keys share a create revision.
+         * Equal create revisions mean the same key, because each ticket's write creates at most one
+         * key.
          */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
@@ -316,9 +315,9 @@ static void on_written(void *ctx, const struct store_result *result)
 
         ticket->position = position;
         /*
-         * Decide whether the key must be deleted if this call ends without the lock. Normally it
-         * must be, if this call wrote the key. The exception is a key that was first in the queue
-         * before this write: the client might hold the lock through an earlier call.
+         * Decide whether the key must be deleted if this call ends without the lock. A key that
+         * this call wrote normally must be deleted. However, keep a key that already existed and is
+         * first in the queue. The client might hold the lock with that key through an earlier call.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));
@@ -350,8 +349,8 @@ void ticket_write(struct ticket *ticket)
     enum ms_result_code code;
 
     /*
-     * Skip the put if the lock was already granted with this key and value. As in etcd, a lock
-     * holder that repeats its call then causes no new revision.
+     * Skip the put if this process has already granted the lock with the same key and value. This
+     * matches etcd, where a repeated call by the lock holder creates no new revision.
      */
     ticket->compares[0] = (struct ms_compare){
         .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};

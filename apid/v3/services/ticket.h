@@ -1,19 +1,19 @@
 /*
- * Ticket: the key with which one Lock or Campaign call stands in a wait queue (wait_queue.h).
+ * A ticket manages the key that one Lock or Campaign call adds to a wait queue (wait_queue.h).
  *
- * A call that ends without the lock must not leave its key behind, because the lease may live on.
- * The ticket therefore outlives the call. It waits for the outcome of a write in progress, and then
- * deletes the key, retrying until the deletion is committed.
+ * If the call ends without the lock, its key must be deleted. Otherwise the key would block the
+ * queue for as long as its lease lives. The ticket therefore outlives the call. It waits for any
+ * write in progress, and then deletes the key, retrying until the deletion is committed.
  *
- * The client may meanwhile have retried on another member with the same lease, and thus the same
- * key. Two rules keep a late deletion from releasing the lock of that second call:
+ * Meanwhile, the client might retry the call on another member. The retry uses the same lease and
+ * therefore the same key. Two rules keep a late deletion from releasing the retry's lock:
  *
- *   - A ticket deletes the key only if the key still has the mod revision that the ticket wrote.
- *   - A call acquires the lock only with a mod revision that no ticket will delete: one that it
- *     wrote itself, or one with which this process has already granted the lock.
+ *   - A ticket deletes the key only if the key has not changed since the ticket wrote it.
+ *   - A call rewrites the key before it takes the lock, so that older deletions fail. It skips
+ *     the write only if this process has already granted the lock at the key's mod revision.
  *
- * A key that must be deleted is also recorded in the ticket table (ticket_table.h), so that the
- * next apid deletes it if this process dies. The record is removed before the lock is granted.
+ * The keys to delete are also recorded in the ticket table (ticket_table.h), so that the next apid
+ * deletes them if this process dies. A key's record is removed before the lock is granted.
  */
 #ifndef METASTORE_APID_V3_SERVICES_TICKET_H
 #define METASTORE_APID_V3_SERVICES_TICKET_H

@@ -2,12 +2,12 @@
  * Ticket table: the keys that apid must delete if their Lock or Campaign calls end without the
  * lock.
  *
- * The table is in shared memory that the supervisor keeps when apid dies. The calls of a dead apid
- * have all ended, so the next apid deletes every key that it finds in the table (ticket.h).
+ * The table is in shared memory that survives a crash of apid. A crash ends all calls, so the next
+ * apid deletes every key that it finds in the table (ticket.h).
  *
- * apid may die in the middle of an update, or corrupt the table when it crashes. Each record
- * therefore has a checksum, and a record with a wrong checksum is ignored. Losing a record is safe,
- * because its key is still deleted when the key's lease ends.
+ * A crash can also leave a record half written or corrupt. Each record therefore has a checksum,
+ * and invalid records are ignored. The key of an ignored record is still deleted when its lease
+ * ends.
  */
 #ifndef METASTORE_APID_V3_SERVICES_TICKET_TABLE_H
 #define METASTORE_APID_V3_SERVICES_TICKET_TABLE_H

@@ -128,10 +128,9 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * Returns true if the client is etcd's Go client, recognized by its client-api-version header. That
- * client gets historical events in one large message, as it does from etcd, because Go programs
- * might rely on that behavior. Other clients get smaller messages, because they reject messages of
- * several megabytes.
+ * Returns true for etcd's Go client, which is recognized by its client-api-version header. etcd
+ * sends past events in one large message, and Go programs might rely on that, so this client gets
+ * the same. Other clients get smaller messages, because they reject messages of several megabytes.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {
@@ -168,8 +167,8 @@ static void create_watch(struct watcher *watcher, const struct v3_watch_create_r
     static const uint8_t zero[] = {0};
     struct rpc *rpc = watcher->rpc;
     /*
-     * Read the current revision only once, so that the watch and the response header use the same
-     * value. The client expects every event after the revision in that header.
+     * Read the current revision once, and use it for both the watch's start and the response
+     * header. The client expects to receive every event after the revision in that header.
      */
     const uint64_t current = watch_revision(rpc->v3->watches);
     /* As in etcd, an empty key means the key that consists of one zero byte. */

@@ -12,12 +12,13 @@
 
 /*
  * Durably changes the owner of `path`, and of everything below it, to the user and group in
- * `owner`. The parent directories that the restore created also get the new owner. present_bytes is
- * the length of the leading part of `path` that existed before the restore.
+ * `owner`. Does nothing unless the caller is root and the new owner is a different user. Returns
+ * MS_EIO on failure.
  *
- * Symbolic links are not followed, because another user could have placed one in the existing
- * directory. Ownership changes only if the caller is root and the new owner is a different user.
- * Returns MS_EIO on failure.
+ * Parent directories that the restore created also get the new owner. The first present_bytes bytes
+ * of `path` name the directory that already existed.
+ *
+ * Symbolic links are not followed, because another user could have placed one in that directory.
  */
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                    struct ms_err *err);

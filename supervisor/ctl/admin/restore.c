@@ -234,10 +234,9 @@ static int run_request(void *ctx, const struct ms_offline_request *request, int 
 }
 
 /*
- * Warns if the system clock appears to be behind. A restored cluster derives its new revisions from
- * the current time, so such a clock could make it reuse revisions of the old cluster. The clock
- * counts as behind if it is earlier than the modification time of the restore source or of this
- * executable.
+ * Warns if the system clock is earlier than the modification time of the restore source or of this
+ * executable. A restored cluster derives its new revisions from the current time, so a clock that
+ * is behind could make it reuse revisions of the old cluster.
  */
 static void warn_if_clock_behind(const struct source *source)
 {

@@ -20,7 +20,7 @@ static int add_positional(struct arguments *arguments, char *arg, struct ms_err 
 /*
  * Returns the option named by arg, or OPTION_END if it is unknown. Sets *value to an attached value
  * (as in --name=value or -xvalue), or to NULL. Unlike getopt_long(), this function accepts no
- * abbreviations, because a new option could make an abbreviation in a script ambiguous.
+ * abbreviations, because adding an option later could break scripts that use them.
  */
 static enum option_id find_option(const char *arg, const char **value)
 {

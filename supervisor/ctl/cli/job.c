@@ -21,8 +21,8 @@ static _Noreturn void become_guard(const struct job *job, pid_t parent)
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, NULL);
     /*
-     * Move the guard process into its own process group, so that it survives a SIGKILL sent to
-     * metastorectl's group.
+     * The guard process kills the job when metastorectl dies. Give it its own process group, so
+     * that it survives a SIGKILL sent to metastorectl's group.
      */
     (void)setpgid(0, 0);
     (void)close_range(0, ~0u, 0);

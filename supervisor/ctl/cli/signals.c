@@ -15,9 +15,9 @@ static int redirect(int fd, const sigset_t *set)
 }
 
 /*
- * Adds a signal to `set` unless the process ignores that signal. The signals in `set` are read
- * through a signalfd, which would deliver even an ignored signal. SIGHUP would then stop a command
- * that runs under nohup.
+ * Adds a signal to the signalfd's `set`, unless the process ignores that signal. A signalfd
+ * delivers even ignored signals, so without this check SIGHUP would stop a command that runs under
+ * nohup.
  */
 static void add_unless_ignored(sigset_t *set, int number)
 {

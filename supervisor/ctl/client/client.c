@@ -14,8 +14,8 @@
 #include "supervisor/ctl/client/message.h"
 
 /*
- * Timeout per endpoint in the first round of attempts. A round tries each endpoint once, and the
- * timeout doubles with each round. The timeout applies only if there are several endpoints.
+ * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have
+ * been tried. It is not used if there is only one endpoint.
  */
 #define FIRST_ATTEMPT_MS 1000
 
@@ -302,8 +302,8 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /*
-         * Do not try all endpoints again just before the deadline. The new attempts would only time
-         * out, and their errors would replace the more useful errors of the previous attempts.
+         * Do not retry just before the deadline. The retries would only time out, and the timeout
+         * error would hide the more useful earlier errors.
          */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||
             ms_clock_elapsed_ms(ms_clock_now(), deadline) / 2 < ROUND_PAUSE_MS) {

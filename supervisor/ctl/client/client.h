@@ -4,9 +4,9 @@
  * A call tries the endpoints in turn until one responds or the timeout expires. The next call
  * starts at the endpoint that was used last.
  *
- * A write is retried only if it is certain that the write was not applied. A write sent to a hung
- * or partitioned node has an unknown outcome and so cannot be retried. To avoid such nodes, the
- * client sends a write only to a node that has served a linearizable read.
+ * A write is retried only if it was certainly not applied. A write sent to a hung or partitioned
+ * node has an unknown outcome, so it cannot be retried. To avoid such nodes, the client first
+ * checks a node with a linearizable read before it sends writes there.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H

@@ -44,8 +44,8 @@ static int extend(struct client_lease *lease, struct client *client, const char 
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
     /*
-     * Find a working node first, so that the time spent searching does not count against the
-     * lease's TTL.
+     * Find a working node first. The client counts the TTL from the start of the lease request, so
+     * a failover during that request would use up part of the TTL.
      */
     int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
 

@@ -1,10 +1,8 @@
 /*
- * Client-side view of a lease.
+ * Client-side view of a lease. The functions return the same errors as client_call().
  *
- * The client starts counting the TTL just before it sends a grant or renewal request, which is
- * earlier than the cluster starts counting. The client therefore never considers a lease valid
- * after that lease has expired in the cluster. The functions return the same errors as
- * client_call().
+ * The client starts counting the TTL before it sends a grant or renewal request. The cluster starts
+ * counting later, so a lease always expires on the client first.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H

@@ -137,8 +137,8 @@ int message_quote(struct bytes server_text, int status, struct ms_err *err)
 }
 
 /*
- * Parses an error response. There are four error formats, because unary calls and streams use
- * different formats, and both formats changed in etcd 3.6.
+ * Parses an error response in any of four formats. Unary calls and streams each have one format
+ * before etcd 3.6 and another since 3.6.
  */
 static int parse_error(const json_t *response, struct bytes text, struct ms_err *err)
 {

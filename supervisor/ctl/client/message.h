@@ -2,9 +2,9 @@
  * Builds requests and parses responses of etcd's v3 JSON API. The functions do no I/O and treat
  * responses as untrusted.
  *
- * The functions that build requests return a new JSON reference, or NULL if out of memory. These
- * functions take ownership of their JSON arguments, which may be NULL. A request can therefore be
- * built in one expression and checked once, when it is sent.
+ * The functions that build requests return a new JSON reference, or NULL if out of memory. They
+ * take ownership of their JSON arguments and accept NULL for them. Calls can therefore be nested,
+ * and only the final result needs to be checked for NULL.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_MESSAGE_H

@@ -21,9 +21,9 @@ int client_mutex_read_holder(struct client *client, const char *prefix, struct p
 }
 
 /*
- * Creates the key that represents this client in the mutex's wait queue. The request is safe to
- * retry, because it creates the key only if the key is missing. If the key was already created and
- * has expired, the retry fails because the lease is gone.
+ * Creates this client's key in the mutex's wait queue, unless the key exists. The request is safe
+ * to retry. A retry cannot recreate a key whose lease has expired, because a put with an expired
+ * lease fails.
  */
 static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_err *err)
 {
@@ -108,8 +108,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
         return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
     /*
-     * If this client holds the mutex, stop retrying requests before the lease expires. A client
-     * that is still waiting for the mutex can use the full request timeout.
+     * The holder of the mutex must report a failure before its lease expires, so its requests end
+     * at give_up_at. A client that is still waiting for the mutex can use the full request timeout.
      */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);

@@ -2,9 +2,9 @@
  * A watch that survives node failures. It delivers each change of a key range exactly once and in
  * order.
  *
- * A broken watch is reopened after the last revision that it delivered. A watch on a hung node does
- * not break but only goes silent, so the watcher periodically sends a read to check that the node
- * still responds.
+ * If the connection breaks, the watch resumes after the last delivered revision. A hung node keeps
+ * the connection open but sends nothing. To detect such a node, the watcher periodically sends it a
+ * read.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_WATCHER_H
@@ -51,8 +51,8 @@ void client_watcher_fini(struct client_watcher *watcher);
  * Waits for the next changes and stores them in watcher->changes. MS_OK with no changes means that
  * the watch has caught up with the node.
  *
- * The watcher remains usable after MS_EAGAIN (the time `until` has passed), MS_EINTR and
- * MS_EUNAVAILABLE, but not after MS_ECOMPACTED.
+ * Returns MS_EAGAIN if the time `until` has passed. The caller can call again after MS_EAGAIN,
+ * MS_EINTR or MS_EUNAVAILABLE. MS_ECOMPACTED ends the watch.
  */
 int client_watcher_next(struct client_watcher *watcher, struct ms_instant until,
                         struct ms_err *err);

@@ -26,8 +26,8 @@ struct batch {
 
 /*
  * Adds changes to the batch, first flushing the pending operations if necessary. The changes must
- * have distinct keys. They are written in a single transaction, unless they exceed a transaction's
- * limit on the number of operations or on total size.
+ * have distinct keys. They are written in one transaction if they fit within its limits on
+ * operation count and size.
  */
 int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err);
 

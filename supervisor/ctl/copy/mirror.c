@@ -6,9 +6,9 @@
  *   follow  Applies the source's later changes. Prints "equal" whenever it has caught up.
  *   verify  After a stop signal, scans both stores again and compares them without writing.
  *
- * The command returns to the copy phase if a write has an unknown outcome, or if changes that are
- * still needed have been compacted in the source. The copy phase works whatever the target
- * contains.
+ * The command returns to the copy phase if a write has an unknown outcome, or if the source has
+ * compacted changes that were not copied yet. Repeating that phase is safe, because it assumes
+ * nothing about the target's contents.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -236,12 +236,12 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target store has caught up with the source store. Two checks prove that. If
- * the source has no key newer than mirror->revision, all puts have been copied. If both stores also
- * have the same number of keys, all deletes have been copied.
+ * Prints "equal" if the target store has caught up with the source store. All puts have been copied
+ * if no source key is newer than mirror->revision. All deletes have then been copied if both stores
+ * have the same number of keys.
  *
- * Simpler checks do not work. A watch without new events may just be lagging, and the source's
- * revision also advances for keys outside the copied prefix.
+ * An idle watch would prove nothing, because the watch might be lagging. Comparing store revisions
+ * would not work either, because writes outside the copied prefix also raise the source's revision.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -363,8 +363,8 @@ static int check_target(struct mirror *mirror, struct ms_err *err)
         return rc;
     }
     /*
-     * Reject a source and target in the same cluster. Each copied change would show up as a new
-     * change in the source and be copied again forever.
+     * The source and the target must be different clusters. Otherwise each copied change would
+     * appear as a new change in the source and be copied again forever.
      */
     if (source.cluster_id == target.cluster_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "source and target have the same cluster id");

@@ -2,10 +2,11 @@
  * The commands `metastorectl lock` and `metastorectl elect`. An election is a lock whose key has a
  * value.
  *
- * The lock is held until all processes of the program that runs under it have exited
- * (supervisor/ctl/cli/job.h). If the lease cannot be renewed, the program must stop before another
- * client can acquire the lock. It first gets SIGTERM, and then SIGKILL at the earliest time at
- * which the lease can expire.
+ * The command can run a program while it holds the lock. It releases the lock when all of that
+ * program's processes have exited (supervisor/ctl/cli/job.h).
+ *
+ * If the lease cannot be renewed, the program must stop before another client acquires the lock.
+ * The program first gets SIGTERM. It gets SIGKILL at the earliest time that the lease could expire.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -24,8 +25,8 @@
 #define DEFAULT_TTL_S 10
 
 /*
- * Interval for checking whether all processes of the locked program have exited. Polling is needed
- * because metastorectl gets no SIGCHLD for a process that is not its direct child.
+ * Polling interval for checking whether the program that runs under the lock has exited. The
+ * program can start other processes, and metastorectl gets no SIGCHLD when those exit.
  */
 #define JOB_POLL_MS 100
 

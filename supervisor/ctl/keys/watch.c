@@ -27,8 +27,8 @@ static int run_program(struct command_context *ctx, const struct record *change,
     int rc;
 
     /*
-     * Check for a NUL byte in the key. An environment variable would end at that byte, so the child
-     * program could mistake the key for a shorter key.
+     * Skip a key that contains a NUL byte. The child program receives the key in an environment
+     * variable, which would be cut off at that byte.
      */
     if (strlen(change->key.data) < change->key.len_bytes) {
         (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
@@ -85,10 +85,10 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * State of the `history` command. The command watches the key from the oldest available revision to
- * get all changes, including deletions. A separate read fetches the version that was current at the
- * compact revision. The watch cannot report that version, because the change that created it has
- * been compacted.
+ * State of the `history` command. The command gets a key's changes, including deletions, from a
+ * watch that starts at the oldest available revision. The watch misses the oldest remaining version
+ * of the key if that version was written before the compact revision. A separate read fetches that
+ * version.
  */
 struct history {
     struct command_context *ctx;

@@ -1,6 +1,7 @@
 /*
- * Tests when the leader raises the cluster version. Also tests that an entry which the members do
- * not understand is never added to the log and never skipped.
+ * Tests the conditions under which the leader raises the cluster version. Also tests entries that
+ * the members do not understand: the leader must not add them to the log, and a member must not
+ * skip them.
  */
 #include "raftd/cluster_version.h"
 

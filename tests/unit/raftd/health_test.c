@@ -78,9 +78,9 @@ Test(health, initial_member_is_ready_only_after_data_ids_are_registered)
 
     world_settle(cluster->worlds[1]);
     /*
-     * Stop the leader from applying entries, so that it can record at most one member's data
-     * directory id. Each id is recorded by a membership change, and the next change cannot start
-     * until the previous one is applied.
+     * Stop the leader from applying entries, so that it cannot record all the members' data
+     * directory ids. It records each id with a separate membership change, and must apply one
+     * change before it starts the next.
      */
     cluster->slow_apply[1] = true;
     cr_assert_eq(cluster_await_leader(cluster), 1);

@@ -227,8 +227,9 @@ static void drain_api(struct world *world)
 }
 
 /*
- * A restarted node must learn from the leader which index it has to catch up to. Its own commit
- * index cannot serve as that target, because it never exceeds the end of the node's own log.
+ * A restarted node must ask the leader for the index that it has to catch up to. Its own commit
+ * index does not show how far behind it is, because that index cannot exceed the end of its own
+ * log.
  */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
@@ -367,8 +368,8 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 }
 
 /*
- * raftd normally stops reading requests from apid when too many entries are unapplied. On a node
- * with a full disk, reads must get a response even then.
+ * raftd normally stops reading requests from apid while too many entries are waiting to be applied.
+ * If the disk is full, it must still respond to reads, with an out-of-space error.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
@@ -389,7 +390,10 @@ Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
     cluster_destroy(cluster);
 }
 
-/* Repeated leadership transfers would not help, because no member has disk space. */
+/*
+ * If all disks are full, leadership must not keep moving from member to member, because no transfer
+ * would help.
+ */
 Test(node_cluster, leadership_is_stable_when_all_disks_are_full)
 {
     struct cluster *cluster = cluster_create(3);
@@ -433,8 +437,9 @@ Test(node_cluster, stalled_follower_does_not_affect_cluster)
 }
 
 /*
- * The commit index on the status page survives a raftd crash, and the next raftd process trusts it.
- * That index must therefore not cover entries that are about to be replaced.
+ * The commit index on the status page must not cover entries on disk that are about to be replaced.
+ * After a raftd crash, the next raftd would trust that index and treat the old entries as
+ * committed.
  */
 Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_replaced)
 {
@@ -585,7 +590,10 @@ Test(node_cluster, follower_gets_snapshot_after_log_compaction)
     cluster_settle(cluster);
     leader = cluster->worlds[1];
     store_make_snapshot(&leader->store, 2);
-    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
+    /*
+     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
+     * compacted entries.
+     */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cr_assert_eq(cluster_await_leader(cluster), 1);

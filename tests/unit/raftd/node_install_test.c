@@ -19,7 +19,10 @@ static struct cluster *create_with_laggard(void)
     }
     cluster_settle(cluster);
     store_make_snapshot(&cluster->worlds[1]->store, 2);
-    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
+    /*
+     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
+     * compacted entries.
+     */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cluster_tick(cluster, 1);

@@ -149,9 +149,9 @@ Test(node_lease, restarted_follower_honors_guarantee)
 }
 
 /*
- * Makes node 3 request node 2's vote during the leader's lease. Node 2's Raft core would normally
- * ignore that request. To bypass this protection, node 3 first sends a late pre-vote rejection,
- * which moves node 2 to a later term.
+ * Makes node 3 request node 2's vote during the leader's lease. Node 2's Raft core ignores vote
+ * requests while it has a leader. Node 3 therefore first sends a pre-vote rejection with a higher
+ * term, which makes the core forget the leader.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -372,8 +372,8 @@ static void had_another_member(struct fake_conf *conf)
 }
 
 /*
- * A restarted sole voter must wait before it elects itself. A recently removed voter might still
- * hold a leader lease that relies on this node not voting.
+ * A restarted sole voter must wait before it elects itself. A voter that was just removed might
+ * have been the leader, and its lease might not have expired yet.
  */
 Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
 {

@@ -53,8 +53,8 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
 }
 
 /*
- * The membership request waits until the election ends, so it is the first request that the new
- * leader handles.
+ * A membership request arrives during an election, so the new leader handles it before it has heard
+ * from all members. The leader must wait for them instead of rejecting the request.
  */
 Test(node_members, new_leader_waits_for_contact_with_members)
 {
@@ -73,8 +73,8 @@ Test(node_members, new_leader_waits_for_contact_with_members)
 }
 
 /*
- * The new member's Raft core drops ReadIndex responses until the member has applied a membership
- * that includes the leader. Reads must succeed as soon as that has happened.
+ * A new member must serve reads as soon as it has applied a configuration that includes the leader.
+ * Until then, its Raft core drops the leader's ReadIndex responses.
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
@@ -92,8 +92,8 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 }
 
 /*
- * The second node's URL might be wrong, so the first node's quorum must not include the second node
- * yet.
+ * The second node starts as a learner. As a voter with a wrong URL, it would leave the first node
+ * without a quorum.
  */
 Test(node_members, second_voter_is_learner_until_caught_up)
 {
@@ -202,9 +202,9 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * A new node has taken over the id of an initial member, and so far has only the first log entry.
- * That entry lists the initial member as the sole voter. The new node must not mistake itself for
- * that voter and elect itself.
+ * A new node reuses the id of an initial member and has received only the first log entry. In that
+ * entry, this id is the sole voter. The node must not elect itself, because the entry refers to the
+ * earlier member.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
@@ -243,7 +243,10 @@ Test(node_members, new_member_gets_snapshot_that_includes_it)
     store_make_snapshot(&cluster->worlds[1]->store, 2);
     before = cluster->worlds[1]->store.snapshot.index;
     cluster_settle(cluster);
-    /* Restart raftd, because it would otherwise still have the compacted entries in memory. */
+    /*
+     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
+     * compacted entries.
+     */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);
     cluster_tick(cluster, 1);
@@ -425,8 +428,8 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 }
 
 /*
- * A raftd crash closes the connection over which this member would have received the entry that
- * removes it. The next raftd learns of the removal when a peer rejects its connection.
+ * A member's raftd crashes before it receives the entry that removes the member. The restarted
+ * raftd learns of the removal when a peer rejects its connection.
  */
 Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
@@ -483,8 +486,8 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
 }
 
 /*
- * A removed node should apply its removal before it exits, so that it detects the removal after a
- * restart. The node waits only a limited time for the removal to be applied.
+ * A removed node waits a limited time before it exits, so that it can apply the entry that removes
+ * it. If it is restarted later, it then knows that it was removed.
  */
 Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {

@@ -20,7 +20,7 @@ static raft_index restart_with_change(struct world *world, const uint8_t *data, 
 
 /*
  * Every membership change needs a configuration record in the log, even a change that has no
- * effect. Without the record, a rebuild of the state machine would stop at that change.
+ * effect. A rebuild of the state machine stops at any change that has no such record.
  */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
@@ -160,9 +160,8 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 }
 
 /*
- * A restarted storaged can have applied entries that raftd has not yet sent in APPLY_ENTRIES
- * messages. This happens because storaged rebuilds its state machine by replaying its own log up to
- * the commit index on the status page.
+ * After a restart, storaged replays its own log up to the commit index on the status page. It can
+ * therefore be ahead of the entries that raftd has sent it in APPLY_ENTRIES messages.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {
@@ -320,8 +319,8 @@ Test(node_restart, interrupted_bootstrap_resumes)
 }
 
 /*
- * The hard state is written after the entries, so a crash can lose the hard state and keep the
- * entries.
+ * The hard state is written after the entries, so after a crash its term can be older than the last
+ * entry's term. raftd must then use the entry's term.
  */
 Test(node_restart, term_of_the_last_entry_counts_if_the_hard_state_is_older)
 {

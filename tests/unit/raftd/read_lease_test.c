@@ -97,8 +97,8 @@ Test(read_lease, ends_with_leadership_and_ignores_older_responses)
 }
 
 /*
- * A leadership transfer revokes the lease for the rest of the term, because the target can campaign
- * at any time, even after the transfer was abandoned.
+ * A leadership transfer revokes the leader's lease for the rest of the term. The transfer target
+ * has been told to campaign, and might do so even after the leader abandons the transfer.
  */
 Test(read_lease, transfer_revokes_lease_for_rest_of_term)
 {

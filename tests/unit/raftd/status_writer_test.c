@@ -85,8 +85,8 @@ Test(status_writer, follower_publishes_only_locally_durable_commit)
 }
 
 /*
- * The status page must not report a node as the sole voter until the node has applied the change
- * that made it so. Before that, the node might still lack writes that the removed member
+ * The status page reports a node as the sole voter only after the node has applied the removal of
+ * the other voters. Before that, the node might not have applied all writes that a removed member
  * acknowledged.
  */
 Test(status_writer, sole_voter_requires_applied_membership)

@@ -283,8 +283,8 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
     /*
-     * This apid receives the results of the operations that the snapshot covers, because those
-     * operations were sent with this apid's client id.
+     * The snapshot includes operations that carry this apid's client id, so the apid receives their
+     * results.
      */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;

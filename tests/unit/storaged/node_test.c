@@ -68,8 +68,9 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
 }
 
 /*
- * A malformed message makes storaged close the link, which unmaps the IPC ring that holds the large
- * value. storaged must therefore drop the entries that it has received but not applied yet.
+ * storaged reads a large value directly from the IPC ring. A malformed message makes storaged close
+ * the link and unmap that ring. storaged must therefore drop the entries that it has not applied
+ * yet.
  */
 Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
@@ -175,8 +176,8 @@ Test(node, a_wait_beyond_the_limit_is_not_read_until_another_ends)
     fixture_do_put(&f, 1);
     for (uint64_t i = 0; i <= API_LINKS_WAITERS_MAX; i++) {
         /*
-         * The last request waits for an index that is already applied, so storaged responds as soon
-         * as it reads the request. If no response arrives, storaged has stopped reading requests.
+         * All requests but the last wait for a future index. The last one asks for an index that is
+         * already applied, so its response shows whether storaged is still reading requests.
          */
         struct ms_wait_applied wait = {.request = i + 1,
                                        .index = i < API_LINKS_WAITERS_MAX ? 2 : 1};
@@ -373,9 +374,9 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
 }
 
 /*
- * Appends a configuration change to the log. If `record` is true, also writes the resulting
- * configuration to the log. If it is false, the LOG_APPEND message instead marks the change as
- * committed.
+ * Appends a membership change to the log, with one of two proofs that it is committed. If `record`
+ * is true, the proof is a record of the resulting configuration. Otherwise it is the commit index
+ * in the LOG_APPEND message.
  */
 static void append_change(struct node_fixture *f, bool record)
 {
@@ -421,8 +422,8 @@ static void stop_and_start(struct node_fixture *f)
 }
 
 /*
- * A configuration is written to the log only after its membership change is committed. The
- * configuration record therefore proves that the change is committed.
+ * After a restart, a membership change must take effect if its configuration is in the log, even if
+ * the stored commit index is lower. A configuration is written only after its change is committed.
  */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {

@@ -53,8 +53,8 @@ static struct http_exchange *pause_reader(struct http2_client *client, size_t un
 }
 
 /*
- * Streaming responses may together use half of the limit on unsent data. Once a slow reader has
- * used up that half, it blocks the other streams and must be closed.
+ * All streaming responses share half of the server's limit on unsent data. A slow reader that fills
+ * this share blocks the other streams, so the server must close it.
  */
 Test(exchange, a_slow_reader_is_closed_once_it_blocks_other_streams)
 {

@@ -96,8 +96,8 @@ Test(http, pipelined_responses_are_in_order)
 
 /*
  * A second request arrives while the first is pending, and does not fit into the connection's input
- * buffer. The buffer must not be reallocated, because apid still needs the first request's data in
- * it to resend the proposal.
+ * buffer. The buffer must not be reallocated. It still holds the first request, which apid needs if
+ * it has to resend the proposal.
  */
 Test(http, read_ahead_preserves_the_pending_request)
 {

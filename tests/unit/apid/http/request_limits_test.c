@@ -103,8 +103,8 @@ Test(request_limits, stalled_headers_get_503)
 }
 
 /*
- * Slowly arriving request bodies are allowed to use half of the memory limit. If they use more, the
- * server rejects just enough of those requests to bring their memory back to half of the limit.
+ * Slowly arriving request bodies can use up to half of the memory limit. Beyond that, the server
+ * rejects as few of those requests as are needed to get back to half.
  */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {

@@ -188,9 +188,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * storaged reports a minimum applied index that reads must wait for. Once that minimum has been
-     * reached, the read barrier must not check it again. To test this, lower the applied index,
-     * which never happens in production.
+     * Reads must wait for a minimum applied index when a store is new, but not when the same store
+     * is reopened. To tell the two cases apart, lower the applied index below that minimum. It
+     * never decreases in production.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -202,8 +202,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
 }
 
 /*
- * Even a leader that is the only voter must delay reads until it has applied the commit index. A
- * learner can apply a write and acknowledge it to a client before the leader has applied it.
+ * Even a sole voter must delay reads until it has applied all committed entries, if the cluster has
+ * a learner. The learner can apply a write and acknowledge it to a client before the leader has
+ * applied it.
  */
 Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
 {
@@ -435,8 +436,8 @@ static void world_start_waiting(enum ms_read_mode mode)
     world_start(mode);
     world.barrier.port.store_waits = true;
     /*
-     * The read barrier ignores the applied index, because storaged itself waits for each read's
-     * index.
+     * In this mode, storaged waits until each read's index is applied. The read barrier must
+     * therefore release reads even if the applied index stays 0.
      */
     world.applied = 0;
 }

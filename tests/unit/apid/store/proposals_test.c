@@ -33,7 +33,8 @@ Test(proposals, pending_proposal_is_resent_with_the_same_id)
 }
 
 /*
- * The first copy of the proposal went to a raftd that died, so that copy might be in the Raft log.
+ * A proposal is resent after raftd dies, and the second copy is rejected. The first copy might
+ * still be in the Raft log, so apid must keep waiting instead of reporting the rejection.
  */
 Test(proposals, rejection_of_a_second_copy_does_not_fail_the_call)
 {

@@ -437,8 +437,8 @@ Test(remote, a_scan_may_run_until_a_longer_client_deadline)
     expect_list(&listing);
     cr_assert_gt(listing.read.deadline_ns, ms_clock_add_ms(ms_clock_now(), 3000000).ns);
     /*
-     * Let a second read time out at its client's deadline of 100 ms. By then, the first read has
-     * outlived the server's request timeout of 50 ms.
+     * Use a second read to let time pass. When it times out after 100 ms, the first read has been
+     * waiting longer than the server's request timeout of 50 ms.
      */
     fd = start_range("100m");
     cr_assert_not_null(strstr(fixture_receive(fd, false), "context deadline exceeded"));

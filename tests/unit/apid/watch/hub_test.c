@@ -363,8 +363,8 @@ Test(hub, progress_is_sent_once_the_stream_is_synced)
 }
 
 /*
- * If a revision's events end exactly at the end of a page of history, they must be sent without
- * waiting for the next page. Otherwise a progress notification could overtake those events.
+ * If the last event of a revision is also the last event on a page of history, the revision must be
+ * sent at once. If it waited for the next page, a progress notification could overtake it.
  */
 Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {
@@ -407,9 +407,9 @@ static size_t held_bytes(const struct reader *reader)
 }
 
 /*
- * One revision changes key "a" many times with large values, and then changes key "b" many times.
- * Two watches on "a" receive the revision in fragments, and their last event takes a fragment over
- * the size limit. Meanwhile, a third watch keeps receiving new events for key "c".
+ * One revision has many large changes to key "a", followed by many changes to key "b". Two watches
+ * on "a" receive that revision in fragments. The last change to "a" pushes a fragment over the size
+ * limit. Meanwhile, a third watch keeps receiving new events for key "c".
  */
 Test(hub, large_revision_is_sent_in_bounded_uninterrupted_fragments)
 {

@@ -266,8 +266,8 @@ Test(link, corrupt_ring_is_reported)
 /* ---- doorbells ----------------------------------------------------------------------------- */
 
 /*
- * Flushes both ends of the link once. The first flush after attaching to a link is a special case
- * that always checks whether the other end needs a wakeup.
+ * Flushes both ends of the link once. The first flush on a new link always checks whether the other
+ * end needs a wakeup, and that special case must not affect the tests.
  */
 static void settle(struct link_fixture *f)
 {
@@ -309,8 +309,9 @@ static int events_of(int epoll_fd)
 }
 
 /*
- * Also tests that ms_link_unwatch() stops watching the wakeup eventfd. Merely closing the
- * descriptor would not do that, because the other end of the link keeps the eventfd open.
+ * A wakeup on the link's eventfd is reported by epoll only once, and not at all after
+ * ms_link_unwatch(). Closing the descriptor would not remove it from epoll, because the other end
+ * of the link keeps the eventfd open.
  */
 Test(link, watched_doorbell_is_edge_triggered)
 {

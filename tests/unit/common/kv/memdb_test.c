@@ -372,8 +372,8 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
 
 /*
  * Builds the records of a long key by hand. Such a key is stored in two parts. A marker record in
- * the index database holds the start of the key, and points to a "branch" whose entry holds the
- * rest.
+ * the index database holds the start of the key. It points to a second record, in a "branch", that
+ * holds the rest.
  */
 Test(memdb, long_keys_are_stored_in_branches)
 {

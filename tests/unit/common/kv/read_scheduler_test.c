@@ -171,8 +171,8 @@ static size_t list_in_pages(const struct listing *listing)
 }
 
 /*
- * Creates, updates and deletes keys between two pages. Some of the keys are in the part of the
- * range that has not been listed yet, and some are outside it.
+ * Creates, updates and deletes keys between the reads of two pages. The changed keys lie before,
+ * inside and after the range that remains to be listed.
  */
 static void write_keys(size_t page)
 {

@@ -52,8 +52,8 @@ Test(read_queue, later_result_completes_earlier_requests)
 }
 
 /*
- * raftd can request a read index for its own use. Such a request completes in the same way as a
- * request from an apid. If raftd repeats the request while it is pending, only one copy is queued.
+ * raftd can request a read index for itself. The request completes like one from an apid. Repeating
+ * it while it is pending does not queue a second request.
  */
 Test(read_queue, local_request_stores_read_index)
 {

@@ -321,9 +321,9 @@ static void run_again(const struct regression *runs, size_t count)
 }
 
 /*
- * Regression test for a cluster that could not elect a leader. A membership change had removed or
- * demoted a node, and only that node knew that the change was committed. The other nodes still
- * needed its vote, but could not get it because their logs were shorter.
+ * Regression test for a cluster that could not elect a leader. A node had been removed or demoted,
+ * but only that node knew that the change was committed. The other nodes therefore still needed its
+ * vote. It rejected their requests, because their logs were shorter than its own.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)
 {
@@ -336,9 +336,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 }
 
 /*
- * Regression test for a leader that stayed in an old term forever. The leader needed a certain
- * member for its quorum, but that member had a higher term. The member never campaigned, because it
- * had applied its own removal and did not know that it had been added again.
+ * Regression test for a leader that never learned of a higher term. A member that the leader needed
+ * for its quorum had that higher term. A campaign by that member would have spread the term. But
+ * the member had been removed and added again, knew only of the removal, and so never campaigned.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

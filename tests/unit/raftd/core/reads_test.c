@@ -279,8 +279,8 @@ Test(raft_reads, waiting_reads_are_bounded)
 }
 
 /*
- * A full queue of waiting reads must not prevent the leader from handling a heartbeat response or
- * stepping down, because only those two events empty the queue.
+ * A leader whose queue of waiting reads is full must still handle heartbeat responses and must
+ * still be able to step down. Nothing else empties the queue.
  */
 Test(raft_reads, full_read_queue_blocks_only_reads)
 {

@@ -88,9 +88,9 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 }
 
 /*
- * The commit index in a pre-vote rejection must be adopted even if the rejection has an old term.
- * The sender might never reach the current term, because it cannot campaign and pre-votes do not
- * raise its term.
+ * A node must adopt the commit index from a pre-vote rejection even if the rejection has an old
+ * term. Waiting for the sender to reach the current term could take forever: the sender cannot
+ * campaign, and pre-votes do not raise its term.
  */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {
@@ -106,8 +106,9 @@ Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 }
 
 /*
- * Nodes 1 and 2 are a majority of the three voters in the old configuration. They must not elect a
- * leader, because nodes 3, 4 and 5 are a majority of the five voters in the current configuration.
+ * The cluster has grown from three voters to five, but nodes 1 and 2 still use the old
+ * configuration. They must not elect a leader by themselves, because nodes 3, 4 and 5 could elect
+ * another one.
  */
 Test(raft_votes, thesis_4_1_lost_commit_index_does_not_revive_an_old_configuration)
 {

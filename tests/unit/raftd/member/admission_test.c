@@ -367,9 +367,9 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * A member that was removed while offline must be rejected as soon as it connects. If its
- * connection were accepted, nothing would trigger another check, and the member would never learn
- * of its removal.
+ * A member that was removed while offline must be rejected as soon as it connects. The rejection
+ * tells it about its removal. An accepted connection would never be checked again, so the member
+ * would never find out.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -482,8 +482,8 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     admission_connected(&c, 2);
     conf = three(&b, true);
     /*
-     * Node `c` has replaced an earlier member with the same id. Give `c` a membership that still
-     * lists that earlier member, but is newer than the membership of node `a`.
+     * Node `c` has replaced an earlier member with the same id and is catching up. Its membership
+     * is now newer than that of node `a`, but still lists the earlier member.
      */
     admission_set_membership(&c, &conf, 9);
     cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);

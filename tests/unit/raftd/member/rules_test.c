@@ -135,9 +135,8 @@ Test(member_rules, cluster_key_allows_non_loopback_urls)
 }
 
 /*
- * When a single node adds a second voter, the new member starts as a learner and is promoted
- * automatically later. If it were a voter at once and its URL were wrong, the cluster would lose
- * its quorum.
+ * When a one-node cluster adds a voter, the new member starts as a learner and is promoted
+ * automatically later. Otherwise a wrong URL for the new member would cost the cluster its quorum.
  */
 Test(member_rules, healthy_cluster_may_grow)
 {

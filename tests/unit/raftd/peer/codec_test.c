@@ -146,9 +146,9 @@ Test(peer_codec, messages_round_trip)
         uint8_t *bytes = encode(&message, &len_bytes);
 
         /*
-         * Decode the message twice. The first pass copies the entry data out of a temporary buffer.
-         * In the second pass, the decoded message references the data in a frame buffer that the
-         * message owns.
+         * Decode the message in both modes. Without a frame buffer, the decoder copies the entry
+         * data. With a frame buffer, the decoded message points into that buffer and keeps it
+         * alive.
          */
         cr_assert_eq(peer_codec_get_message(&heap, bytes, len_bytes, NULL, FROM, TO, &copied),
                      MS_OK);

@@ -51,8 +51,9 @@ static void expect_held(struct raft_message message)
 }
 
 /*
- * Asserts that the commit coalescer sends the message without delay. If a delayed commit index
- * update is sent ahead of the message, returns that commit index. Otherwise returns 0.
+ * Asserts that the commit coalescer sends the message without delay. The coalescer might first send
+ * a commit index update that it was delaying. Returns the index in that update, or 0 if there was
+ * none.
  */
 static raft_index expect_sent(struct raft_message message)
 {

@@ -162,8 +162,8 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 }
 
 /*
- * A peer is reported as down only if a connection attempt gets ECONNREFUSED at the URL that last
- * worked. Until any URL has worked, the peer's primary URL is used for this check.
+ * A peer is reported as down only after ECONNREFUSED at the URL that last worked. If no URL has
+ * worked yet, ECONNREFUSED at the primary URL counts instead.
  */
 Test(peers, member_is_reached_at_its_fallback_url)
 {

@@ -437,8 +437,8 @@ Test(snapshot_send, failed_transfer_is_reported_and_can_be_retried)
 }
 
 /*
- * The Raft core resends a snapshot as soon as it learns that a transfer failed. To back off, raftd
- * waits before it reports a failure to the core, and waits longer after each further failure.
+ * The Raft core resends a snapshot as soon as it learns that a transfer failed. To slow down these
+ * retries, raftd delays reporting the failure to the core. The delay grows with each failure.
  */
 Test(snapshot_send, repeated_rejections_back_off)
 {
@@ -531,8 +531,8 @@ Test(snapshot_send, read_error_fails_the_transfer)
 }
 
 /*
- * When a peer reports a snapshot as corrupt, storaged verifies the snapshot again, because the
- * report might be wrong. A snapshot that fails verification is no longer sent.
+ * If a peer reports a snapshot as corrupt, the sender's storaged verifies its own copy. It stops
+ * sending the snapshot only if that copy is corrupt too.
  */
 Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {

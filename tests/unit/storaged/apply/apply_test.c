@@ -207,8 +207,8 @@ Test(apply, duplicate_operations_are_applied_once)
         cr_assert(again.duplicate);
         cr_assert_eq(again.id.seq, put.id.seq);
         /*
-         * The put would succeed if it were executed now, but it is a duplicate, so its original
-         * result is returned.
+         * This put failed its condition the first time and would succeed now. It is a duplicate, so
+         * it must return the original failure.
          */
         expect_result(fixture_apply(m.engine, m.apply, &failed), MS_RESULT_CONDITION_FAILED, 2);
         expect_absent(&m, "k");

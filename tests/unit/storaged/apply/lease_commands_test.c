@@ -223,8 +223,8 @@ Test(apply_lease, a_key_owned_lease_ends_with_its_key)
 }
 
 /*
- * An expiry command takes effect only if it names the log index of the lease's latest renewal. A
- * renewal that is applied before the expiry command therefore keeps the lease alive.
+ * An expiry command contains the log index of the latest renewal that its proposer knew of. If
+ * another renewal is applied first, the index no longer matches and the lease stays alive.
  */
 static void run_expire(struct machine *m)
 {

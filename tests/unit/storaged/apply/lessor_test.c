@@ -166,9 +166,8 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * A new leader adds extra time to each lease, which can take the remaining time above the TTL. A
- * checkpoint must not include that extra time, because the state machine ignores a checkpoint above
- * the TTL.
+ * A checkpoint records a lease's remaining time, and is ignored if that time exceeds the TTL. A new
+ * leader extends each lease, possibly beyond its TTL, so checkpoints must leave out that extension.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {
@@ -204,8 +203,8 @@ Test(lessor, leader_changes_restart_a_timer_once_per_renewal)
 }
 
 /*
- * Each new leader has just restarted, so it knows a lease's remaining time only from the
- * checkpoints of earlier leaders. The lease must still expire.
+ * A lease must expire even if the leader keeps restarting. After each restart, the leader knows the
+ * lease's remaining time only from the latest checkpoint.
  */
 Test(lessor, checkpoints_let_a_lease_expire_under_leaders_that_restart)
 {

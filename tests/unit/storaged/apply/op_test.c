@@ -314,9 +314,8 @@ Test(apply_op, duplicates_within_a_batch_are_detected)
 }
 
 /*
- * If an operation's result is too large to store for deduplication, a duplicate of the operation
- * gets a result that is recomputed from the key history. This works until that history is
- * compacted.
+ * A large result is not stored for deduplication. If the operation is repeated, its result is
+ * recomputed from the key history instead. This works until that history is compacted.
  */
 static void run_long_results(struct machine *m)
 {
@@ -491,11 +490,11 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
 
 /*
  * Fills a store, deletes all keys in one operation, compacts, and checks that the store is no
- * longer full. The delete must fit in the reserved space. Returns the status of reading the
- * delete's watch events.
+ * longer full. The delete must fit in the store's reserved space.
  *
- * With long keys, the tombstones take about as much space as the keys did. Compaction must then
- * remove the tombstones too in order to free space, and the returned status is MS_ECOMPACTED.
+ * Returns the status of reading the delete's watch events afterward. With long keys, that status is
+ * MS_ECOMPACTED. Their tombstones are about as large as the keys were, so compaction must remove
+ * the tombstones to free space.
  */
 static int empty_full_store(size_t key_bytes)
 {

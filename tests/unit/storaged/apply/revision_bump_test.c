@@ -122,8 +122,8 @@ Test(revision_bump, a_wrong_clock_causes_a_fixed_bump)
 }
 
 /*
- * The revision jump after a restore compacts all history, so the history size must no longer
- * include the old history.
+ * A restore makes the revision jump ahead, which compacts all history. The reported history size
+ * must then be 0.
  */
 Test(revision_bump, the_bump_resets_the_history_size)
 {

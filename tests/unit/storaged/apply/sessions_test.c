@@ -205,9 +205,9 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /*
- * Each operation carries a sequence number below which the client's stored results can be
- * discarded. That limit is capped at the operation's own sequence number, so an operation cannot
- * discard its own result.
+ * Each operation carries an acknowledgment: a sequence number below which the client no longer
+ * needs its results. The acknowledgment is capped at the operation's own sequence number, so that
+ * the operation's own result is kept.
  */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {

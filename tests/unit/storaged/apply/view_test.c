@@ -25,8 +25,8 @@ static struct ms_op op_on(enum ms_op_kind kind, size_t first, size_t end)
 }
 
 /*
- * Applies `ops` as one transaction. Checks the number of keys that each delete and range found, and
- * the number of keys that remain, against an array of flags.
+ * Applies `ops` as one transaction and compares the results with `exists`, which tracks the keys
+ * that should exist. Checks how many keys each delete and range found, and how many keys remain.
  */
 static void apply_and_check(struct machine *machine, bool exists[KEYS])
 {

@@ -283,9 +283,11 @@ static inline const char *log_script_check_conf(struct log_store *store,
 
 /*
  * Compares a log store's contents with the test script, and advances *script to the step that the
- * store has reached. Returns NULL if the contents match. Otherwise returns a description of the
- * mismatch, which is valid until the next call. Sets *snapshot_recorded to false if that step has a
- * snapshot or compaction that the store has not recorded yet, and to true otherwise.
+ * store has reached. Returns NULL if they match. Otherwise returns a description of the mismatch,
+ * which is valid until the next call.
+ *
+ * Sets *snapshot_recorded to true unless the store is missing that step's snapshot or compaction
+ * record.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

@@ -136,8 +136,8 @@ Test(log_thread, appends_are_acknowledged_once_durable)
 }
 
 /*
- * Sends a LOG_APPEND for entry 1 with `data`, in parts. Stops early once the parts have filled the
- * IPC ring the number of times given by `rings`. Returns true if the whole message was sent.
+ * Sends a LOG_APPEND for entry 1 with `data`, in parts that each fill the IPC ring. Sends at most
+ * `rings` parts. Returns true if the whole message was sent.
  */
 static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_bytes,
                       unsigned rings)

@@ -102,8 +102,8 @@ Test(memory, readers_in_other_processes_see_whole_commits)
         MUST(ms_memdb_open(store.dir, &db, err));
         MUST(ms_memdb_read_create(db, &read, err));
         /*
-         * Each batch of entries writes both keys, so the two keys have consecutive revisions after
-         * every LMDB commit.
+         * Each LMDB transaction writes both keys, so a reader must always see them at consecutive
+         * revisions.
          */
         while (meta.revision < 2001) {
             struct ms_kv a;

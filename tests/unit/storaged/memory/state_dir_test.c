@@ -390,8 +390,8 @@ Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
 }
 
 /*
- * If the file that records crashes is missing, the state cannot be trusted, because the file might
- * have recorded a crash.
+ * The state must be discarded if the crash marker file is missing. That file records whether
+ * storaged crashed, so without it a crash cannot be ruled out.
  */
 Test(memory_state_dir, state_without_a_crash_marker_file_is_discarded)
 {

@@ -35,7 +35,10 @@ static struct rocks_engine_options large_buffer_options(const char *dir)
     struct rocks_engine_options options = rocks_test_options(dir);
 
     options.tuning.write_buffer_bytes = UINT64_C(4) << 20;
-    /* Writing a batch in parts is slow, so keep it rare. */
+    /*
+     * A batch above this size is written in parts, which is slow. Set the limit high enough that
+     * this is rare.
+     */
     options.batch_bytes_max = UINT64_C(640) << 10;
     return options;
 }
@@ -256,8 +259,8 @@ static void restart(struct pair *pair)
 }
 
 /*
- * Asserts that both engines have the same state hash. This must hold although they are different
- * kinds of engine and have physically removed different amounts of compacted data.
+ * Asserts that both engines have the same state hash. The hash must not depend on the kind of
+ * engine, or on how much compacted data the engine has physically removed.
  */
 static void compare_state_hashes(struct pair *pair)
 {

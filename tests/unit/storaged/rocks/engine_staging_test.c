@@ -93,8 +93,9 @@ Test(rocks_staging, changes_become_visible_only_with_the_commit)
 }
 
 /*
- * The parts of an uncommitted batch must be discarded even if they reached the disk. In production,
- * a background flush before a crash could write them. Here, closing the engine does.
+ * A large batch is written in parts. If the batch is never committed, its parts must be discarded
+ * even if they reached the disk. The test gets them onto the disk by closing the engine. In
+ * production, a background flush can do that before a crash.
  */
 Test(rocks_staging, uncommitted_parts_are_discarded)
 {

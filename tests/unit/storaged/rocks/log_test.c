@@ -22,9 +22,9 @@ static int open_log(const char *path, uint64_t reserve_bytes, struct log_store *
 }
 
 /*
- * Writes a log with one entry per batch and exits without closing it, as in a crash. Closing the
- * log would flush it to an SST file. The writer is a child process. The parent must not open a
- * database before it forks, because the database's threads do not survive fork().
+ * Writes a log with one entry per batch, and simulates a crash by exiting without closing the log.
+ * Closing would flush the log to an SST file. Only a child process opens the database, because its
+ * threads would not survive a later fork() in the parent.
  */
 static void leave_log(const char *path)
 {

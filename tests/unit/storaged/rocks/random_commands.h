@@ -311,8 +311,8 @@ static inline void random_compaction(struct random_commands *random, struct ms_c
 
     command->kind = MS_COMMAND_COMPACT;
     /*
-     * Usually compact to a recent revision, because the test repeatedly compares all readable
-     * history.
+     * Usually compact to a recent revision. This keeps the history short, which matters because the
+     * test compares all of it repeatedly.
      */
     command->revision = 1 + below(random, revision + 5);
     if (!one_in(random, 3) && revision > 3000) {

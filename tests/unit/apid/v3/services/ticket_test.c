@@ -102,8 +102,8 @@ static struct ms_op_id give_up_while_writing(void)
 }
 
 /*
- * Asserts that apid proposes to delete the Lock call's key, on the condition that no other call has
- * written the key since. Returns the proposal's operation id.
+ * Asserts that apid proposes to delete the Lock call's key. The proposal must be conditional on the
+ * key's mod revision being unchanged. Returns the proposal's operation id.
  */
 static struct ms_op_id expect_withdrawal(struct ms_op_id after)
 {
