@@ -66,7 +66,7 @@ static void start_next_job(struct node_check *check)
     if (!check->thread.busy && check->next.snapshot != NULL) {
         check->job = check->next;
         check->next.snapshot = NULL;
-        work_thread_start(&check->thread);
+        ms_work_thread_start(&check->thread);
     }
 }
 
@@ -113,7 +113,7 @@ void node_check_collect(struct store_node *node)
     struct node_check *check = &node->check;
     struct check_job *job = &check->job;
 
-    if (!work_thread_collect(&check->thread)) {
+    if (!ms_work_thread_collect(&check->thread)) {
         return;
     }
     engine_snapshot_end(job->engine, job->snapshot);
@@ -421,7 +421,7 @@ int node_check_init(struct store_node *node, struct ms_err *err)
 {
     node->check.began_at = ms_clock_now();
     node_check_attach(node);
-    return work_thread_init(&node->check.thread, run_job, &node->check, err);
+    return ms_work_thread_init(&node->check.thread, run_job, &node->check, err);
 }
 
 void node_check_fini(struct store_node *node)
@@ -429,7 +429,7 @@ void node_check_fini(struct store_node *node)
     struct node_check *check = &node->check;
 
     (void)node_check_cancel(node);
-    work_thread_fini(&check->thread);
+    ms_work_thread_fini(&check->thread);
     if (check->thread.busy) {
         engine_snapshot_end(check->job.engine, check->job.snapshot);
     }

@@ -83,7 +83,7 @@ static void start_keeping(struct store_node *node)
     }
     repair->status = engine_snapshot_begin(repair->engine, &repair->snapshot, &repair->err);
     if (repair->status == MS_OK) {
-        work_thread_start(&repair->thread);
+        ms_work_thread_start(&repair->thread);
     } else {
         end_keeping(node);
     }
@@ -106,7 +106,7 @@ void node_repair_keep_disputed(struct store_node *node)
 
 void node_repair_collect(struct store_node *node)
 {
-    if (work_thread_collect(&node->repair.thread)) {
+    if (ms_work_thread_collect(&node->repair.thread)) {
         engine_snapshot_end(node->repair.engine, node->repair.snapshot);
         end_keeping(node);
     }
@@ -310,12 +310,12 @@ int node_repair_init(struct store_node *node, struct ms_err *err)
         require_newer_snapshot(node);
     }
     enforce(node);
-    return work_thread_init(&node->repair.thread, keep_state, &node->repair, err);
+    return ms_work_thread_init(&node->repair.thread, keep_state, &node->repair, err);
 }
 
 void node_repair_fini(struct store_node *node)
 {
-    work_thread_fini(&node->repair.thread);
+    ms_work_thread_fini(&node->repair.thread);
     if (node->repair.thread.busy) {
         engine_snapshot_end(node->repair.engine, node->repair.snapshot);
     }

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/eventfd.h"
 #include "common/log.h"
-#include "storaged/disk/event.h"
 #include "storaged/log/thread_private.h"
 
 void log_thread_free_link(struct log_thread_link *link)
@@ -36,7 +36,7 @@ int log_thread_take_link(struct log_thread *thread, const struct log_thread_link
     thread->requests.drop_link = true;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    event_signal(thread->request_fd);
+    ms_eventfd_signal(thread->request_fd);
     return MS_OK;
 }
 
@@ -51,7 +51,7 @@ uint64_t log_thread_drop_link(struct log_thread *thread)
     thread->requests.drop_number = ++thread->drops;
     (void)pthread_mutex_unlock(&thread->lock);
     log_thread_free_link(older);
-    event_signal(thread->request_fd);
+    ms_eventfd_signal(thread->request_fd);
     return thread->drops;
 }
 
@@ -62,7 +62,7 @@ void log_thread_snapshot_done(struct log_thread *thread,
     thread->requests.has_snapshot = true;
     thread->requests.snapshot = *snapshot;
     (void)pthread_mutex_unlock(&thread->lock);
-    event_signal(thread->request_fd);
+    ms_eventfd_signal(thread->request_fd);
 }
 
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause)
@@ -77,7 +77,7 @@ bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.rotate = true;
     (void)pthread_mutex_unlock(&thread->lock);
-    event_signal(thread->request_fd);
+    ms_eventfd_signal(thread->request_fd);
     return true;
 }
 
@@ -87,7 +87,7 @@ void log_thread_set_write_stall(struct log_thread *thread,
     (void)pthread_mutex_lock(&thread->lock);
     thread->requests.write_stall = write_stall;
     (void)pthread_mutex_unlock(&thread->lock);
-    event_signal(thread->request_fd);
+    ms_eventfd_signal(thread->request_fd);
 }
 
 int log_thread_fd(const struct log_thread *thread)
@@ -97,7 +97,7 @@ int log_thread_fd(const struct log_thread *thread)
 
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out)
 {
-    (void)event_reset(thread->event_fd);
+    (void)ms_eventfd_reset(thread->event_fd);
     (void)pthread_mutex_lock(&thread->lock);
     *out = thread->events;
     memset(&thread->events, 0, sizeof(thread->events));

@@ -62,21 +62,21 @@ static void run_manual_compaction(void *ctx)
 
 bool rocks_manual_compaction_running(struct rocks *db)
 {
-    return db->compactor.busy && !work_thread_collect(&db->compactor);
+    return db->compactor.busy && !ms_work_thread_collect(&db->compactor);
 }
 
 bool rocks_manual_compaction_start(struct rocks *db)
 {
-    struct work_thread *compactor = &db->compactor;
+    struct ms_work_thread *compactor = &db->compactor;
 
     if (compactor->run == NULL &&
-        work_thread_init(compactor, run_manual_compaction, db, NULL) != MS_OK) {
+        ms_work_thread_init(compactor, run_manual_compaction, db, NULL) != MS_OK) {
         return false;
     }
     if (rocks_manual_compaction_running(db)) {
         return false;
     }
-    work_thread_start(compactor);
+    ms_work_thread_start(compactor);
     return true;
 }
 
@@ -86,7 +86,7 @@ void rocks_manual_compaction_cancel(struct rocks *db)
         return;
     }
     db->lib.disable_manual_compaction(db->db);
-    work_thread_fini(&db->compactor);
-    db->compactor = (struct work_thread){0};
+    ms_work_thread_fini(&db->compactor);
+    db->compactor = (struct ms_work_thread){0};
     db->lib.enable_manual_compaction(db->db);
 }

@@ -9,8 +9,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "common/eventfd.h"
 #include "common/log.h"
-#include "storaged/disk/event.h"
 #include "storaged/snapshot/receiver.h"
 
 /*
@@ -113,7 +113,7 @@ int snapshot_incoming_collect(struct snapshot_incoming *in, struct ms_err *err)
 {
     struct snapshot_receiver_progress state;
 
-    (void)event_reset(in->event_fd);
+    (void)ms_eventfd_reset(in->event_fd);
     if (in->receiver == NULL) {
         return MS_OK;
     }

@@ -11,11 +11,11 @@
 
 #include "common/file.h"
 #include "common/log.h"
-#include "storaged/disk/work_thread.h"
+#include "common/work_thread.h"
 #include "storaged/snapshot/verify.h"
 
 struct snapshot_reverify {
-    struct work_thread thread;
+    struct ms_work_thread thread;
     /* Last snapshot that passed verification. Its index is 0 if there is none. */
     struct snapshot_file last_valid;
     /* While a verification is running, the following fields belong to the verification thread. */
@@ -48,7 +48,7 @@ int snapshot_reverify_create(struct snapshot_reverify **out, struct ms_err *err)
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the snapshot verifier");
     }
     reverify->fd = -1;
-    rc = work_thread_init(&reverify->thread, run, reverify, err);
+    rc = ms_work_thread_init(&reverify->thread, run, reverify, err);
     if (rc != MS_OK) {
         free(reverify);
         return rc;
@@ -66,7 +66,7 @@ static void close_file(struct snapshot_reverify *reverify)
 void snapshot_reverify_destroy(struct snapshot_reverify *reverify)
 {
     if (reverify != NULL) {
-        work_thread_fini(&reverify->thread);
+        ms_work_thread_fini(&reverify->thread);
         close_file(reverify);
         free(reverify);
     }
@@ -117,13 +117,13 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
         return; /* Give up for now. The next report of corruption starts another verification. */
     }
     reverify->file = *file;
-    work_thread_start(&reverify->thread);
+    ms_work_thread_start(&reverify->thread);
 }
 
 bool snapshot_reverify_found_corrupt(struct snapshot_reverify *reverify, struct snapshot_file *out,
                                      struct ms_err *why)
 {
-    if (!work_thread_collect(&reverify->thread)) {
+    if (!ms_work_thread_collect(&reverify->thread)) {
         return false;
     }
     close_file(reverify);

@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 #include "common/dir.h"
+#include "common/eventfd.h"
 #include "storaged/disk/dir.h"
-#include "storaged/disk/event.h"
 
 struct wal_prealloc {
     struct wal_disk disk; /* Private to the preallocation thread. */
@@ -208,7 +208,7 @@ static void prealloc_publish_status(struct wal_prealloc *prealloc, const struct 
     prealloc->failure = *failure;
     (void)pthread_cond_broadcast(&prealloc->changed);
     (void)pthread_mutex_unlock(&prealloc->lock);
-    event_signal(prealloc->event_fd);
+    ms_eventfd_signal(prealloc->event_fd);
 }
 
 /*
@@ -428,7 +428,7 @@ int wal_prealloc_event_fd(const struct wal_prealloc *prealloc)
 
 void wal_prealloc_clear(struct wal_prealloc *prealloc)
 {
-    (void)event_reset(prealloc->event_fd);
+    (void)ms_eventfd_reset(prealloc->event_fd);
 }
 
 enum ms_log_space_level wal_prealloc_space(struct wal_prealloc *prealloc, struct ms_err *reason)

@@ -2,7 +2,7 @@
  * A semaphore starts each job, and an eventfd signals its completion. Both also act as memory
  * barriers between the two threads.
  */
-#include "storaged/disk/work_thread.h"
+#include "common/work_thread.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -11,13 +11,13 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "storaged/disk/event.h"
+#include "common/eventfd.h"
 
 #define THREAD_NICE 10
 
 static void *thread_main(void *ctx)
 {
-    struct work_thread *work = ctx;
+    struct ms_work_thread *work = ctx;
 
     /* On Linux, nice() affects only the calling thread. A failure is harmless. */
     (void)!nice(THREAD_NICE);
@@ -29,7 +29,7 @@ static void *thread_main(void *ctx)
             return NULL;
         }
         work->run(work->ctx);
-        event_signal(work->done_fd);
+        ms_eventfd_signal(work->done_fd);
     }
 }
 
@@ -37,7 +37,7 @@ static void *thread_main(void *ctx)
  * Creates the thread with all signals blocked, except fault signals such as SIGSEGV. Returns 0 or
  * an errno value.
  */
-static int create_thread(struct work_thread *work)
+static int create_thread(struct ms_work_thread *work)
 {
     static const int faults[] = {SIGSEGV, SIGBUS, SIGABRT, SIGILL, SIGFPE};
     sigset_t mask;
@@ -54,8 +54,8 @@ static int create_thread(struct work_thread *work)
     return code;
 }
 
-int work_thread_init(struct work_thread *work, void (*run)(void *ctx), void *ctx,
-                     struct ms_err *err)
+int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
+                        struct ms_err *err)
 {
     int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int code;
@@ -63,19 +63,19 @@ int work_thread_init(struct work_thread *work, void (*run)(void *ctx), void *ctx
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for a background thread");
     }
-    *work = (struct work_thread){.run = run, .ctx = ctx, .done_fd = fd};
+    *work = (struct ms_work_thread){.run = run, .ctx = ctx, .done_fd = fd};
     (void)sem_init(&work->wake, 0, 0);
     code = create_thread(work);
     if (code != 0) {
         (void)sem_destroy(&work->wake);
         (void)close(fd);
-        *work = (struct work_thread){0};
+        *work = (struct ms_work_thread){0};
         return ms_err_set(err, MS_ENOMEM, code, "cannot start a background thread");
     }
     return MS_OK;
 }
 
-void work_thread_fini(struct work_thread *work)
+void ms_work_thread_fini(struct ms_work_thread *work)
 {
     int code;
 
@@ -91,7 +91,7 @@ void work_thread_fini(struct work_thread *work)
     (void)close(work->done_fd);
 }
 
-void work_thread_start(struct work_thread *work)
+void ms_work_thread_start(struct ms_work_thread *work)
 {
     work->busy = true;
     atomic_store(&work->cancel, false);
@@ -100,9 +100,9 @@ void work_thread_start(struct work_thread *work)
     }
 }
 
-bool work_thread_collect(struct work_thread *work)
+bool ms_work_thread_collect(struct ms_work_thread *work)
 {
-    if (!event_reset(work->done_fd)) {
+    if (!ms_eventfd_reset(work->done_fd)) {
         return false;
     }
     work->busy = false;

@@ -2,11 +2,11 @@
  * A background thread that runs one long job at a time, so that the main thread stays responsive.
  *
  * The owner starts the job, polls done_fd for completion, and may cancel the job. The job's data
- * belongs to the background thread from work_thread_start() until work_thread_collect() returns
- * true.
+ * belongs to the background thread from ms_work_thread_start() until ms_work_thread_collect()
+ * returns true.
  */
-#ifndef METASTORE_STORAGED_DISK_WORK_THREAD_H
-#define METASTORE_STORAGED_DISK_WORK_THREAD_H
+#ifndef METASTORE_COMMON_WORK_THREAD_H
+#define METASTORE_COMMON_WORK_THREAD_H
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -15,13 +15,13 @@
 
 #include "common/err.h"
 
-struct work_thread {
+struct ms_work_thread {
     void (*run)(void *ctx);
     void *ctx;
     int done_fd; /* eventfd that becomes readable when the job finishes */
     /*
-     * true from work_thread_start() until work_thread_collect() reports that the job has finished;
-     * used only by the thread that starts the jobs
+     * true from ms_work_thread_start() until ms_work_thread_collect() reports that the job has
+     * finished; used only by the thread that starts the jobs
      */
     bool busy;
     atomic_bool cancel; /* the job polls this flag and stops early if it is set */
@@ -36,20 +36,20 @@ struct work_thread {
  * client requests get the CPU first. It blocks all signals except faults such as SIGSEGV. Returns
  * MS_ENOMEM or MS_EIO on failure.
  */
-int work_thread_init(struct work_thread *work, void (*run)(void *ctx), void *ctx,
-                     struct ms_err *err);
+int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
+                        struct ms_err *err);
 
 /* Cancels any running job and joins the thread. Does nothing for a zeroed struct. */
-void work_thread_fini(struct work_thread *work);
+void ms_work_thread_fini(struct ms_work_thread *work);
 
 /*
  * Schedules the job without blocking. If the job is already running, it runs once more afterward.
  */
-void work_thread_start(struct work_thread *work);
+void ms_work_thread_start(struct ms_work_thread *work);
 
 /*
  * Returns true if a job has finished since the last call. The owner may then access the job's data.
  */
-bool work_thread_collect(struct work_thread *work);
+bool ms_work_thread_collect(struct ms_work_thread *work);
 
 #endif

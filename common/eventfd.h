@@ -1,8 +1,8 @@
 /*
  * Lets one storaged thread wake another through a non-blocking eventfd.
  */
-#ifndef METASTORE_STORAGED_DISK_EVENT_H
-#define METASTORE_STORAGED_DISK_EVENT_H
+#ifndef METASTORE_COMMON_EVENTFD_H
+#define METASTORE_COMMON_EVENTFD_H
 
 #include <assert.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 /* Makes the eventfd readable. Any thread may call this. */
-static inline void event_signal(int fd)
+static inline void ms_eventfd_signal(int fd)
 {
     const uint64_t one = 1;
     ssize_t written = write(fd, &one, sizeof(one));
@@ -22,7 +22,7 @@ static inline void event_signal(int fd)
 }
 
 /* Resets a non-blocking eventfd or timerfd. Returns true if it was readable. */
-static inline bool event_reset(int fd)
+static inline bool ms_eventfd_reset(int fd)
 {
     uint64_t count;
 

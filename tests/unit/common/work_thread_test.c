@@ -1,18 +1,18 @@
 /*
  * Tests starting and canceling background jobs, and collecting their results.
  */
-#include "storaged/disk/work_thread.h"
+#include "common/work_thread.h"
 #include "tests/timeouts.h"
 
 #include <poll.h>
 #include <signal.h>
 #include <sys/resource.h>
 
-#include "tests/unit/storaged/engine_fixture.h"
+#include <criterion/criterion.h>
 
 /* A background job that runs until the test posts the semaphore may_end or cancels the job. */
 struct work {
-    struct work_thread thread;
+    struct ms_work_thread thread;
     sem_t begun;
     sem_t may_end;
     int runs;
@@ -38,7 +38,7 @@ static void work_init(struct work *work)
     *work = (struct work){.runs = 0};
     (void)sem_init(&work->begun, 0, 0);
     (void)sem_init(&work->may_end, 0, 0);
-    MUST(work_thread_init(&work->thread, run, work, err));
+    MUST(ms_work_thread_init(&work->thread, run, work, err));
 }
 
 static bool is_finished(const struct work *work, int timeout_ms)
@@ -55,18 +55,18 @@ Test(work_thread, signals_when_a_job_finishes)
     work_init(&work);
     for (int round = 1; round <= 3; round++) {
         cr_assert(!work.thread.busy);
-        work_thread_start(&work.thread);
+        ms_work_thread_start(&work.thread);
         (void)sem_wait(&work.begun);
         cr_assert(work.thread.busy);
         cr_assert(!is_finished(&work, 0));
-        cr_assert(!work_thread_collect(&work.thread));
+        cr_assert(!ms_work_thread_collect(&work.thread));
         (void)sem_post(&work.may_end);
         cr_assert(is_finished(&work, TEST_TIMEOUT_MS));
-        cr_assert(work_thread_collect(&work.thread));
-        cr_assert(!work_thread_collect(&work.thread), "a job must be collected only once");
+        cr_assert(ms_work_thread_collect(&work.thread));
+        cr_assert(!ms_work_thread_collect(&work.thread), "a job must be collected only once");
         cr_assert_eq(work.runs, round);
     }
-    work_thread_fini(&work.thread);
+    ms_work_thread_fini(&work.thread);
 }
 
 Test(work_thread, starts_during_a_job_cause_one_more_run)
@@ -74,13 +74,13 @@ Test(work_thread, starts_during_a_job_cause_one_more_run)
     struct work work;
 
     work_init(&work);
-    work_thread_start(&work.thread);
+    ms_work_thread_start(&work.thread);
     (void)sem_wait(&work.begun);
-    work_thread_start(&work.thread);
-    work_thread_start(&work.thread);
+    ms_work_thread_start(&work.thread);
+    ms_work_thread_start(&work.thread);
     (void)sem_post(&work.may_end);
     (void)sem_wait(&work.begun);
-    work_thread_fini(&work.thread);
+    ms_work_thread_fini(&work.thread);
     cr_assert_eq(work.runs, 2);
 }
 
@@ -94,13 +94,13 @@ Test(work_thread, fini_cancels_the_job_and_waits)
 
     for (int round = 0; round < 200; round++) {
         work_init(&work);
-        work_thread_start(&work.thread);
-        work_thread_fini(&work.thread);
+        ms_work_thread_start(&work.thread);
+        ms_work_thread_fini(&work.thread);
         cr_assert_eq(work.runs, 1);
     }
     work = (struct work){.runs = 0};
-    /* work_thread_fini() accepts a struct that was never initialized. */
-    work_thread_fini(&work.thread);
+    /* ms_work_thread_fini() accepts a struct that was never initialized. */
+    ms_work_thread_fini(&work.thread);
 }
 
 Test(work_thread, blocks_signals_and_runs_at_low_priority)
@@ -108,9 +108,9 @@ Test(work_thread, blocks_signals_and_runs_at_low_priority)
     struct work work;
 
     work_init(&work);
-    work_thread_start(&work.thread);
+    ms_work_thread_start(&work.thread);
     (void)sem_wait(&work.begun);
-    work_thread_fini(&work.thread);
+    ms_work_thread_fini(&work.thread);
     cr_assert_gt(work.priority, getpriority(PRIO_PROCESS, 0));
     cr_assert_eq(sigismember(&work.blocked, SIGTERM), 1);
     cr_assert_eq(sigismember(&work.blocked, SIGSEGV), 0);
