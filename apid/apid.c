@@ -38,6 +38,11 @@ static bool wants_stream(void *ctx, const struct request_input *input)
     return v3_wants_stream(input);
 }
 
+static bool requires_credentials(void *ctx)
+{
+    return store_requires_credentials(((const struct apid *)ctx)->store);
+}
+
 int apid_init(struct apid *apid, const struct http_options *http, const struct store_options *store,
               const struct rest *rest, const struct watch_options *watches, struct ms_err *err)
 {
@@ -47,6 +52,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
 
     http_options.on_request = on_request;
     http_options.wants_stream = wants_stream;
+    http_options.requires_credentials = requires_credentials;
     http_options.ctx = apid;
     rc = http_create(&http_options, &apid->http, err);
     if (rc != MS_OK) {
@@ -69,12 +75,23 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     if (rc != MS_OK) {
         return rc;
     }
+    rc = auth_create(&(struct auth_options){.store = apid->store,
+                                            .http = apid->http,
+                                            .metrics = store->metrics,
+                                            .status_page = store->status_page,
+                                            .token_ttl_ms = apid->token_ttl_ms},
+                     &apid->auth, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
     apid->rest = *rest;
+    apid->rest.auth = apid->auth;
     apid->rest.store = apid->store;
     apid->rest.watches = apid->watches;
     apid->v3 = (struct v3){
         .store = apid->store,
         .watches = apid->watches,
+        .auth = apid->auth,
         .metrics = store->metrics,
         .status_page = store->status_page,
         .timeout_ms = rest->timeout_ms,
@@ -101,6 +118,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
     if (store_prepare_sleep(apid->store)) {
         wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
         wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
+        wait_ms = min_wait_ms(wait_ms, auth_next_due_ms(apid->auth, now));
         wait_ms = min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
         wait_ms = min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
     } else {
@@ -110,6 +128,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
     store_check_outage(apid->store, now);
+    auth_pump(apid->auth, now);
     v3_pump(&apid->v3, now);
     watch_pump(apid->watches, now);
     store_pump(apid->store, now);

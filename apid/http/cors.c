@@ -82,7 +82,8 @@ static bool is_disallowed(struct http_exchange *exchange)
 static bool is_misdirected(const struct http_exchange *exchange, const struct request_input *input)
 {
     const struct http_connection *connection = exchange->connection;
-    const char *allowed = connection->server->options.allowed_hosts;
+    const struct http_options *options = &connection->server->options;
+    const char *allowed = options->allowed_hosts;
 
     if (allowed == NULL || connection->tls != NULL || connection->is_monitoring ||
         input->framing != FRAMING_VALID ||
@@ -91,7 +92,8 @@ static bool is_misdirected(const struct http_exchange *exchange, const struct re
         return false;
     }
     return !ms_allowed_hosts_match(allowed, exchange->authority.data,
-                                   exchange->authority.len_bytes);
+                                   exchange->authority.len_bytes) &&
+           (options->requires_credentials == NULL || !options->requires_credentials(options->ctx));
 }
 
 bool http_handle_cors(struct http_exchange *exchange, const struct request_input *input)

@@ -37,6 +37,23 @@ bool http_is_head(struct http_exchange *exchange);
  */
 struct request_text http_header(struct http_exchange *exchange, const char *name);
 
+/*
+ * Returns the value of the header that carries the client's credentials: `token`, which etcd's gRPC
+ * clients send, or else Authorization. Both may have the prefix "grpc-metadata-".
+ */
+struct request_text http_credentials(const struct http_exchange *exchange);
+
+/* The address of a client. An IPv6 address is cut to its first 64 bits, which one host can own. */
+struct http_address {
+    uint8_t bytes[16];
+};
+
+/* Returns the address from which the request came. */
+struct http_address http_client_address(const struct http_exchange *exchange);
+
+/* Returns the common name of the verified client certificate. It is empty if there is none. */
+struct request_text http_client_name(const struct http_exchange *exchange);
+
 /* Allocates memory from the request's pool. The memory is freed when the request ends. */
 void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
 
@@ -45,7 +62,7 @@ void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
  * request ends. If the client cancels the request before the response, on_gone(memory) is called
  * first.
  *
- * Call this at most once per exchange.
+ * A second call replaces the state and the callback. The earlier state stays allocated.
  */
 void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_gone)(void *memory));
 

@@ -55,6 +55,11 @@ struct http_options {
      * input->is_partial set. If this callback is NULL, bodies are never streamed.
      */
     bool (*wants_stream)(void *ctx, const struct request_input *input);
+    /*
+     * Returns true if requests need credentials, in which case allowed_hosts does not apply. May be
+     * NULL.
+     */
+    bool (*requires_credentials)(void *ctx);
     void *ctx;
 };
 

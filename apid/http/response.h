@@ -53,6 +53,10 @@
       "ambiguous body length: duplicate or invalid Content-Length or Transfer-Encoding")      \
     X(BAD_HOST, 400, "there must be exactly one Host header")                                 \
     X(BAD_REQUEST, 400, "the request is malformed")                                           \
+    X(NO_CREDENTIALS, 401, "authentication is required")                                      \
+    X(INVALID_TOKEN, 401, "the token is invalid or has expired, or the user has changed")     \
+    X(WRONG_PASSWORD, 401, "invalid user name or password")                                   \
+    X(PERMISSION_DENIED, 403, "permission denied")                                            \
     X(ORIGIN, 403, "requests from this origin are not allowed; see --cors")                   \
     X(NO_KEY, 404, "key not found")                                                           \
     X(NO_LEASE, 404, "lease not found; the request was not applied")                          \
@@ -134,6 +138,8 @@ struct response {
     bool retry_after;  /* Adds the header "Retry-After: 1". */
     bool is_truncated; /* Adds "X-Metastore-More: true", which marks a truncated key listing. */
     const char *allow; /* Value of the Allow header (a string constant), or NULL for none. */
+    /* Value of the WWW-Authenticate header (a string constant), or NULL for none. */
+    const char *challenge;
     uint64_t revision; /* Revision to send as the ETag, or 0 for none. */
     /* The content at this URL never changes, so clients may cache it indefinitely. */
     bool is_immutable;

@@ -3,6 +3,7 @@
  * metrics.
  */
 #include "apid/rest/private.h"
+#include "common/base64.h"
 #include "common/clock.h"
 
 static enum ms_route route_of(enum api_kind kind)
@@ -102,9 +103,72 @@ static enum api_error error_of(enum store_status status)
     return API_ERROR_INTERNAL;
 }
 
-void call_reject_status(const struct call *call, enum store_status status)
+enum api_error call_error_of_denial(uint32_t code)
 {
-    call_reject(call, error_of(status));
+    switch (code) {
+    case MS_RESULT_NO_CREDENTIALS:
+        return API_ERROR_NO_CREDENTIALS;
+    case MS_RESULT_INVALID_TOKEN:
+        return API_ERROR_INVALID_TOKEN;
+    case MS_RESULT_WRONG_PASSWORD:
+        return API_ERROR_WRONG_PASSWORD;
+    default:
+        return API_ERROR_PERMISSION_DENIED;
+    }
+}
+
+/* Returns a 403 response that names the key, both in the message and in base64. */
+static struct response denied_key_response(const struct call *call, const uint8_t *key,
+                                           size_t key_bytes)
+{
+    static const char prefix[] = "permission denied for the key ";
+    const size_t text_bytes = strlen(prefix) + key_bytes;
+    const size_t body_max =
+        RESPONSE_ERROR_TEXT_BYTES(text_bytes) + MS_BASE64_ENCODED_BYTES(key_bytes);
+    char *text = http_alloc(call->exchange, text_bytes);
+    char *body = http_alloc(call->exchange, body_max);
+    struct response response;
+    char *at;
+
+    memcpy(mempcpy(text, prefix, strlen(prefix)), key, key_bytes);
+    response = response_error_with_text(403, text, text_bytes, body, body_max);
+    at = stpcpy(body + response.body_bytes - strlen("}\n"), ",\"key\":\"");
+    at += ms_base64_encode(key, key_bytes, at);
+    response.body_bytes = (size_t)(stpcpy(at, "\"}\n") - body);
+    return response;
+}
+
+static void reject_denied(const struct call *call, const struct store_result *result)
+{
+    struct response response = response_error(call_error_of_denial(result->code));
+
+    if (response.status == 401) {
+        /* Do not offer Basic to a script in a browser, which would open a password dialog. */
+        response.challenge =
+            request_text_equals(http_header(call->exchange, "sec-fetch-dest"), "empty") ||
+                    result->code == MS_RESULT_INVALID_TOKEN
+                ? "Bearer realm=\"metastore\""
+                : "Basic realm=\"metastore\", charset=\"UTF-8\", Bearer realm=\"metastore\"";
+    } else {
+        ms_metrics_add(call->rest->metrics, MS_METRIC_AUTH_DENIALS, 1);
+        if (result->body_bytes > 0) {
+            response = denied_key_response(call, result->body, result->body_bytes);
+        }
+    }
+    call_respond(call, &response);
+}
+
+bool call_reject_if_failed(const struct call *call, const struct store_result *result)
+{
+    if (result->status != STORE_OK) {
+        call_reject(call, error_of(result->status));
+    } else if (result->code >= MS_RESULT_NO_CREDENTIALS &&
+               result->code <= MS_RESULT_WRONG_PASSWORD) {
+        reject_denied(call, result);
+    } else {
+        return false;
+    }
+    return true;
 }
 
 void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))

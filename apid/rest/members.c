@@ -40,8 +40,7 @@ static void on_changed(void *ctx, const struct store_result *result)
     size_t buf_bytes = RESPONSE_ERROR_TEXT_BYTES(result->body_bytes);
     struct response response = {.status = 204, .type = RESPONSE_EMPTY};
 
-    if (result->status != STORE_OK) {
-        call_reject_status(call, result->status);
+    if (call_reject_if_failed(call, result)) {
         return;
     }
     if (result->code != MS_MEMBER_OK) {
@@ -56,9 +55,10 @@ static void on_key_read(void *ctx, const struct store_result *result)
 {
     struct change_call *change = ctx;
 
-    if (result->op == NULL) {
-        call_reject_status(&change->call, result->status);
-    } else if (result->op->keys > 0) {
+    if (call_reject_if_failed(&change->call, result)) {
+        return;
+    }
+    if (result->op->keys > 0) {
         call_reject(&change->call, API_ERROR_MEMBER_IS_KEY);
     } else {
         store_change_member(change->call.rest->store, &change->change);
@@ -69,8 +69,8 @@ static void on_client_gone(void *memory)
 {
     struct change_call *change = memory;
 
-    store_cancel(&change->read_request.call);
-    store_cancel(&change->change.call);
+    store_cancel(change->change.call.store != NULL ? &change->change.call
+                                                   : &change->read_request.call);
 }
 
 void members_start(const struct call *call)
@@ -92,7 +92,9 @@ void members_start(const struct call *call)
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
-    change->read_request = (struct store_read_request){
-        .call = call_to_store_call(call, on_key_read, change), .op = &change->op};
+    change->read_request =
+        (struct store_read_request){.call = call_to_store_call(call, on_key_read, change),
+                                    .op = &change->op,
+                                    .user = call->user};
     store_read(call->rest->store, &change->read_request);
 }

@@ -19,6 +19,7 @@ struct call {
     struct http_exchange *exchange;
     struct api_request request;
     struct ms_instant started;
+    uint32_t user;
 };
 
 /*
@@ -30,8 +31,14 @@ void call_respond(const struct call *call, const struct response *response);
 /* Responds with `error` and records the response in the request metrics. */
 void call_reject(const struct call *call, enum api_error error);
 
-/* Responds with the REST error that corresponds to the status of a failed store request. */
-void call_reject_status(const struct call *call, enum store_status status);
+/*
+ * If the store call failed, or its user was unknown or lacked a permission, responds with that
+ * error and returns true.
+ */
+bool call_reject_if_failed(const struct call *call, const struct store_result *result);
+
+/* Returns the error for a result code of ms_auth_decide() or auth_admit(). */
+enum api_error call_error_of_denial(uint32_t code);
 
 /*
  * Allocates size_bytes of state for a request whose response is deferred. The state starts with a
@@ -54,6 +61,9 @@ void writes_start(const struct call *call);
 
 /* Handles a request to add or remove a member. `call` is borrowed. */
 void members_start(const struct call *call);
+
+/* Returns the keys that a watch request selects. They are valid until the request ends. */
+struct ms_key_range watch_range_of(const struct call *call);
 
 /* Starts a watch that streams server-sent events. `call` is borrowed. */
 void watch_start(const struct call *call);

@@ -14,9 +14,10 @@ struct read_call {
 /* Responds with the error for a read that returned no result. */
 static void reject_read(const struct call *call, const struct store_result *result)
 {
-    if (result->status != STORE_OK) {
-        call_reject_status(call, result->status);
-    } else if (result->code == MS_RESULT_COMPACTED) {
+    if (call_reject_if_failed(call, result)) {
+        return;
+    }
+    if (result->code == MS_RESULT_COMPACTED) {
         call_reject(call, API_ERROR_COMPACTED);
     } else if (result->code == MS_RESULT_FUTURE_REVISION) {
         call_reject(call, API_ERROR_FUTURE_REVISION);
@@ -92,6 +93,7 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     read->read_request = (struct store_read_request){
         .call = call_to_store_call(&read->call, is_list ? on_list_read : on_key_read, read),
         .op = &read->op,
+        .user = read->call.user,
         .serializable = request->serializable,
     };
     if (is_list) {

@@ -1,5 +1,5 @@
 /*
- * Translates each REST request and routes it to its handler.
+ * Translates each REST request, authenticates it and routes it to its handler.
  */
 #include "apid/rest/rest.h"
 
@@ -15,6 +15,90 @@ static bool is_monitoring_target(struct request_text target)
            request_text_equals(path, "/livez") || request_text_equals(path, "/readyz");
 }
 
+/* What a kind of request requires before its handler runs. The store then checks the keys. */
+struct route {
+    void (*start)(const struct call *call);
+    enum ms_auth_need need;
+    bool is_public;
+};
+
+static void respond_with_status(const struct call *call)
+{
+    const struct response response =
+        status_endpoints_response(call->rest, call->exchange, &call->request, call->started);
+
+    call_respond(call, &response);
+}
+
+static const struct route routes[] = {
+    [API_GET] = {reads_start, MS_NEED_ANY_USER},
+    [API_LIST] = {reads_start, MS_NEED_ANY_USER},
+    [API_PUT] = {writes_start, MS_NEED_ANY_USER},
+    [API_DELETE] = {writes_start, MS_NEED_ANY_USER},
+    [API_DELETE_PREFIX] = {writes_start, MS_NEED_ANY_USER},
+    [API_PATCH] = {writes_start, MS_NEED_ANY_USER},
+    [API_WATCH] = {watch_start, MS_NEED_OP},
+    [API_MEMBER_ADD] = {members_start, MS_NEED_ROOT},
+    [API_MEMBER_REMOVE] = {members_start, MS_NEED_ROOT},
+    [API_HEALTH] = {respond_with_status, .is_public = true},
+    [API_LIVEZ] = {respond_with_status, .is_public = true},
+    [API_READYZ] = {respond_with_status, .is_public = true},
+    [API_METRICS] = {respond_with_status, .is_public = true},
+    [API_VERSION] = {respond_with_status, .is_public = true},
+};
+_Static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
+
+/* A request that waits for auth_admit(). */
+struct admission {
+    struct call call;
+    struct auth_call auth_call;
+};
+
+static void on_admitted(void *ctx, const struct store_result *result)
+{
+    struct admission *admission = ctx;
+
+    admission->call.user = admission->auth_call.user;
+    if (!call_reject_if_failed(&admission->call, result)) {
+        routes[admission->call.request.kind].start(&admission->call);
+    }
+}
+
+static void on_client_gone(void *memory)
+{
+    auth_cancel(&((struct admission *)memory)->auth_call);
+}
+
+static void admit(struct call *call)
+{
+    const struct route *route = &routes[call->request.kind];
+    /* A member that is still catching up might not know that membership changes need a user. */
+    const bool is_linearizable = route->need == MS_NEED_ROOT;
+    struct ms_auth_request request = {.need = route->need};
+    struct admission *admission;
+
+    if (call->request.kind == API_WATCH) {
+        struct ms_op *op = http_alloc(call->exchange, sizeof(*op));
+
+        *op = (struct ms_op){.kind = MS_OP_RANGE, .range = watch_range_of(call)};
+        request.op = op;
+    }
+    if (route->is_public || (!is_linearizable && auth_admit_now(call->rest->auth, call->exchange,
+                                                                &request, &call->user))) {
+        route->start(call);
+        return;
+    }
+    admission = call_attach(call, sizeof(*admission), on_client_gone);
+    admission->auth_call =
+        (struct auth_call){.done = on_admitted,
+                           .ctx = admission,
+                           .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms),
+                           .exchange = call->exchange,
+                           .request = request,
+                           .is_linearizable = is_linearizable};
+    auth_admit(call->rest->auth, &admission->auth_call);
+}
+
 void rest_on_request(void *ctx, struct http_exchange *exchange, const struct request_input *input)
 {
     struct rest *rest = ctx;
@@ -22,7 +106,6 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
         .rest = rest, .exchange = exchange, .request.kind = API_UNKNOWN, .started = ms_clock_now()};
     size_t scratch_bytes = request_scratch_bytes(input);
     uint8_t *scratch = scratch_bytes > 0 ? http_alloc(exchange, scratch_bytes) : NULL;
-    struct response response;
     enum api_error error;
 
     if (http_is_monitoring(exchange) &&
@@ -34,32 +117,5 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
         call_reject(&call, error);
         return;
     }
-    switch (call.request.kind) {
-    case API_PUT:
-    case API_DELETE:
-    case API_DELETE_PREFIX:
-    case API_PATCH:
-        writes_start(&call);
-        break;
-    case API_GET:
-    case API_LIST:
-        reads_start(&call);
-        break;
-    case API_WATCH:
-        watch_start(&call);
-        break;
-    case API_MEMBER_ADD:
-    case API_MEMBER_REMOVE:
-        members_start(&call);
-        break;
-    case API_HEALTH:
-    case API_LIVEZ:
-    case API_READYZ:
-    case API_METRICS:
-    case API_VERSION:
-    case API_UNKNOWN:
-        response = status_endpoints_response(rest, exchange, &call.request, call.started);
-        call_respond(&call, &response);
-        break;
-    }
+    admit(&call);
 }

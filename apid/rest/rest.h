@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "apid/auth/auth.h"
 #include "apid/http/http.h"
 #include "apid/rest/request.h"
 #include "apid/store/store.h"
@@ -25,6 +26,7 @@
 struct rest {
     struct store *store;
     struct watch_hub *watches;
+    struct auth *auth;
     struct ms_metrics *metrics;
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;

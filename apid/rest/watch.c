@@ -155,12 +155,42 @@ static void on_end(void *ctx, enum watch_end reason)
     finish(event_stream);
 }
 
+/* Sends an `error` event and ends the stream. */
+static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
+{
+    struct event_stream *event_stream = ctx;
+    const struct response error = response_error(
+        denial->status != STORE_OK ? API_ERROR_BUSY : call_error_of_denial(denial->code));
+    char text[OUTAGE_TEXT_BYTES];
+
+    (void)id;
+    ms_metrics_add(event_stream->call.rest->metrics, MS_METRIC_AUTH_DENIALS, error.status == 403);
+    (void)snprintf(text, sizeof(text), "event: error\ndata: %.*s\n", (int)error.body_bytes,
+                   (const char *)error.body);
+    send_text(event_stream, text);
+    finish(event_stream);
+}
+
 static size_t unsent(const void *ctx)
 {
     return http_unsent(((const struct event_stream *)ctx)->call.exchange);
 }
 
 /* ---- starting and ending a watch ---- */
+
+struct ms_key_range watch_range_of(const struct call *call)
+{
+    const struct api_request *request = &call->request;
+    struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};
+
+    if (request->is_prefix) {
+        uint8_t *end = http_alloc(call->exchange, request->key_bytes + 1);
+
+        range.end = end;
+        range.end_bytes = list_prefix_end(request->key, request->key_bytes, end);
+    }
+    return range;
+}
 
 static void reject_compacted(struct event_stream *event_stream, uint64_t compact_revision)
 {
@@ -186,9 +216,8 @@ static void start_watch(void *ctx)
     const struct api_request *request = &event_stream->call.request;
     struct watch_hub *hub = event_stream->call.rest->watches;
     const uint64_t from = request->from != 0 ? request->from : watch_revision(hub) + 1;
-    uint8_t end[MS_KEY_BYTES_MAX + 1];
     struct watch_request watch = {
-        .range = {.key = request->key, .key_bytes = request->key_bytes, .end = end},
+        .range = watch_range_of(&event_stream->call),
         .from = from,
         .flags = WATCH_PROGRESS,
     };
@@ -198,9 +227,6 @@ static void start_watch(void *ctx)
     if (from < watch_oldest_revision(hub)) {
         reject_compacted(event_stream, watch_oldest_revision(hub));
         return;
-    }
-    if (request->is_prefix) {
-        watch.range.end_bytes = list_prefix_end(request->key, request->key_bytes, end);
     }
     if (watch_add(&event_stream->stream, &watch, &id) != MS_OK) {
         on_end(event_stream, WATCH_END_FAILED);
@@ -215,6 +241,7 @@ static const struct watch_calls watch_calls = {
     .on_ready = start_watch,
     .on_events = on_events,
     .on_compacted = on_compacted,
+    .on_denied = on_denied,
     .on_progress = on_progress,
     .on_end = on_end,
     .unsent = unsent,
@@ -285,7 +312,8 @@ void watch_start(const struct call *call)
     event_stream->stream = (struct watch_stream){.calls = &watch_calls,
                                                  .ctx = event_stream,
                                                  .interval = WATCH_INTERVAL_KEEPALIVE,
-                                                 .ends_in_outage = true};
+                                                 .ends_in_outage = true,
+                                                 .user = call->user};
     watch_stream_init(hub, &event_stream->stream);
     if (watch_is_ready(hub)) {
         start_watch(event_stream);

@@ -64,8 +64,7 @@ static void on_written(void *ctx, const struct store_result *result)
 {
     const struct call *call = ctx;
 
-    if (result->status != STORE_OK) {
-        call_reject_status(call, result->status);
+    if (call_reject_if_failed(call, result)) {
         return;
     }
     switch (result->code) {
@@ -207,6 +206,7 @@ static void start_txn(const struct call *call)
     }
     proposal->call = call_to_store_call(call, on_written, txn);
     proposal->command.kind = MS_COMMAND_OP;
+    proposal->command.user = call->user;
     proposal->op = &txn->txn;
     store_propose(call->rest->store, proposal);
 }
@@ -223,6 +223,7 @@ static void start_key(const struct call *call)
         .revision = request->revision,
         .kind = request->kind == API_PUT ? MS_COMMAND_PUT : MS_COMMAND_DELETE,
         .condition = request->condition,
+        .user = call->user,
         .key = request->key,
         .key_bytes = request->key_bytes,
         .value = request->value,

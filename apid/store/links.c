@@ -58,6 +58,9 @@ static void on_out_of_memory(struct store *store, const struct ms_ipc_message *m
 {
     const void *body = message->body;
 
+    if (message->type == MS_IPC_AUTH_STATE) {
+        access_out_of_memory();
+    }
     ms_log(MS_LOG_WARN, "out of memory while receiving a result from storaged",
            MS_F_STR("type", ms_ipc_name(message->type)), MS_F_U64("bytes", message->payload_bytes));
     if (message->type == MS_IPC_STORE_VALUE) {
@@ -145,6 +148,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
             message->payload_bytes >= sizeof(directory)) {
             return false;
         }
+        store->has_auth = true; /* AUTH_STATE is omitted if there are no users or roles */
         if (message->payload_bytes == 0) {
             on_remote_store_opened(store, &body.opened);
             return true;
@@ -157,6 +161,9 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         store_record_revision(store, body.result.revision);
         return !get_private_payload(store, message, &result_body) ||
                proposals_on_applied(store, &body.result, result_body, message->payload_bytes);
+    case MS_IPC_AUTH_STATE:
+        return get_private_payload(store, message, &result_body) &&
+               access_on_state(store, result_body, message->payload_bytes);
     case MS_IPC_WAIT_DONE:
         barrier_on_wait_done(&store->barrier, body.done.request, body.done.applied);
         return true;

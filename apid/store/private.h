@@ -12,6 +12,7 @@
  *   lease_times.c  asks the leader for the remaining time of a lease
  *   backups.c      streams snapshots to clients
  *   read_result.c  delivers read results to callers
+ *   access.c       holds the users and roles, and authorizes reads
  *   worker_link.c  closes a link to raftd or storaged
  *   call.c         admission, deadlines and completion of calls
  *
@@ -75,6 +76,9 @@ struct store {
     /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
     uint32_t alarms;
     uint64_t known_revision; /* highest revision seen in any result */
+
+    struct ms_auth auth;
+    bool has_auth; /* true once storaged has reported the content of `auth` */
 
     struct outage_detector detector;
     /* the reason why storaged has stopped applying entries, or MS_OUTAGE_NONE */
@@ -186,7 +190,30 @@ void worker_link_fail(struct worker_link *sibling, const char *error);
 /* Closes the link without reporting an error. Does nothing if it is already closed. */
 void worker_link_close(struct worker_link *sibling);
 
+/* ---- access.c ---- */
+
+/* Handles the payload of AUTH_STATE. Returns false if it is malformed. */
+bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes);
+
+/* Exits because an AUTH_STATE message was lost. Continuing would keep revoked permissions in force.
+ */
+_Noreturn void access_out_of_memory(void);
+
+/* Like store_authorize(), for req->op. Returns true if the read has no operation. */
+bool access_permits_op(struct store *store, const struct store_read_request *req,
+                       struct store_result *denial);
+
+/* Like store_authorize(), for a lease query whose response has the given payload. */
+bool access_permits_leases(struct store *store, const struct store_read_request *req,
+                           struct ms_lease_payload payload, struct store_result *denial);
+
 /* ---- read_result.c --------------------------------------------------------------------------- */
+
+/* Returns true for a request that only waits until the local state is up to date. */
+static inline bool read_is_barrier(const struct store_read_request *req)
+{
+    return req->op == NULL && req->leases == NULL && req->history == NULL;
+}
 
 /* Returns true for a plain lookup of one key, which needs no scan and no encoded result. */
 bool read_is_single_key(const struct store_read_request *req);

@@ -55,17 +55,27 @@ static void fail(struct store *store, const struct store_read_request *req, int 
 }
 
 /*
- * Performs a read directly on the memory engine. Returns false, without completing the read, if the
- * read is too large to run in a single step.
+ * Performs a read directly on the memory engine. Returns MS_OK if the read has completed or failed.
+ * Otherwise returns MS_EAGAIN or VIEW_AUTH_IS_NEWER, as view_read() does.
  */
-static bool read_view(struct store *store, const struct store_read_request *req)
+static int read_view(struct store *store, const struct store_read_request *req)
 {
-    int rc = view_read(&store->view, req, &store->iteration_bytes);
+    struct store_result result = {.status = STORE_OK};
+    int rc;
 
-    if (rc != MS_OK && rc != MS_EAGAIN) {
-        fail(store, req, rc);
+    if (!read_is_barrier(req) && access_permits_op(store, req, &result)) {
+        rc = view_read(&store->view, req, &store->iteration_bytes);
+    } else {
+        rc = view_check_auth(&store->view);
+        if (rc == MS_OK) {
+            req->call.done(req->call.ctx, &result);
+        }
     }
-    return rc != MS_EAGAIN;
+    if (rc == MS_OK || rc == MS_EAGAIN || rc == VIEW_AUTH_IS_NEWER) {
+        return rc;
+    }
+    fail(store, req, rc);
+    return MS_OK;
 }
 
 /* Returns true if apid can perform the read directly on the memory engine, without storaged. */
@@ -122,13 +132,16 @@ static void step(struct store *store, struct store_read_request *req)
     int rc = view_step(&store->view, read);
     struct ms_result_writer body = read->result;
     const enum ms_result_code code = read->code;
+    struct store_result denial;
 
     if (rc == MS_EAGAIN) {
         return;
     }
     read->result = (struct ms_result_writer){0};
     call_unlink(&req->call);
-    if (rc == MS_OK) {
+    if (rc == MS_OK && !access_permits_op(store, req, &denial)) {
+        req->call.done(req->call.ctx, &denial);
+    } else if (rc == MS_OK) {
         rc = read_result_finish_body(req, code, &body);
     }
     if (rc != MS_OK) {
@@ -180,6 +193,8 @@ static enum barrier_wait check(struct store *store, const struct store_read_requ
 static bool try_read_now(struct store *store, const struct store_read_request *req,
                          enum barrier_wait *gate, raft_index *index)
 {
+    int rc;
+
     if (store->halt != MS_OUTAGE_NONE) {
         call_reject_halted(&req->call);
         return true;
@@ -193,7 +208,11 @@ static bool try_read_now(struct store *store, const struct store_read_request *r
         *gate = BARRIER_FOR_APPLIED;
         return false;
     }
-    return read_view(store, req);
+    rc = read_view(store, req);
+    if (rc == VIEW_AUTH_IS_NEWER) {
+        *gate = BARRIER_FOR_APPLIED;
+    }
+    return rc == MS_OK;
 }
 
 bool store_read_now(struct store *store, const struct store_read_request *req)
@@ -291,14 +310,21 @@ static void port_serve(void *ctx, struct barrier_read *gate)
 {
     struct store_read_request *req = request_of(gate);
     struct store *store = ctx;
+    int rc;
 
     if (!is_for_view(store, req)) {
         remote_start(store, req);
         return;
     }
     call_unlink(&req->call);
-    if (!read_view(store, req) && call_begin(store, &req->call, &reads_kind, 0)) {
-        holds_add_pending(store, req);
+    rc = read_view(store, req);
+    if (rc == MS_OK || !call_begin(store, &req->call, &reads_kind, 0)) {
+        return;
+    }
+    holds_add_pending(store, req);
+    if (rc == VIEW_AUTH_IS_NEWER) {
+        barrier_add(&store->barrier, gate, BARRIER_FOR_APPLIED, gate->index);
+    } else {
         begin_steps(store, req);
     }
 }

@@ -27,7 +27,9 @@ static struct store_read_request *find(struct store *store, uint64_t request)
 
 static int send_get(struct ms_link *link, const struct store_read_request *req)
 {
-    const struct ms_op *op = req->op;
+    /* The cheapest way to wait for an index is to look up a key and ignore the result. */
+    static const struct ms_op any_key = {.range = {.key = (const uint8_t *)"", .key_bytes = 1}};
+    const struct ms_op *op = req->is_barrier_only ? &any_key : req->op;
     const struct ms_store_get body = {
         .request = req->inflight.seq, .index = req->gate.index, .revision = op->get.revision};
 
@@ -97,7 +99,8 @@ void remote_send(struct store *store)
     struct store_read_request *req;
 
     while ((req = request_of(inflight_next_unsent(&store->remote))) != NULL) {
-        int rc = read_is_single_key(req) ? send_get(link, req) : send_read(link, req);
+        int rc = req->is_barrier_only || read_is_single_key(req) ? send_get(link, req)
+                                                                 : send_read(link, req);
 
         if (rc == MS_OK) {
             inflight_mark_sent(&store->remote, &req->inflight, (struct ms_instant){0});
@@ -113,7 +116,13 @@ void remote_send(struct store *store)
 void remote_start(struct store *store, struct store_read_request *req)
 {
     const struct ms_op *op = req->op;
+    struct store_result denial;
 
+    /*
+     * Do not make storaged scan for a user who lacks the permission. The read cannot be denied yet,
+     * though, because an entry that is not applied yet might grant the permission.
+     */
+    req->is_barrier_only = read_is_barrier(req) || !access_permits_op(store, req, &denial);
     if (op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range))) {
         call_extend(&req->call, req->scan_deadline);
     }
@@ -146,6 +155,29 @@ static bool may_name_revision(const struct ms_op *op)
     return op->kind != MS_OP_RANGE || op->get.revision != 0;
 }
 
+/* Denies the read and returns true, unless the user may see its result. */
+static bool deny(struct store *store, struct store_read_request *req)
+{
+    struct store_result denial;
+
+    if (access_permits_op(store, req, &denial)) {
+        return false;
+    }
+    call_finish(&req->call, &denial);
+    return true;
+}
+
+/* Continues a read that has only waited for its index so far. */
+static void on_barrier_passed(struct store *store, struct store_read_request *req)
+{
+    if (read_is_barrier(req)) {
+        call_finish(&req->call, &(struct store_result){.status = STORE_OK});
+    } else {
+        remote_detach(store, req);
+        remote_start(store, req);
+    }
+}
+
 bool remote_on_value(struct store *store, const struct ms_store_value *value,
                      const uint8_t *payload, size_t payload_bytes)
 {
@@ -153,7 +185,11 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value,
     const bool is_revision_error = value->status == MS_ECOMPACTED || value->status == MS_EINVAL;
     struct ms_kv kv;
 
-    if (req == NULL) {
+    if (req == NULL || deny(store, req)) {
+        return true;
+    }
+    if (req->is_barrier_only) {
+        on_barrier_passed(store, req);
         return true;
     }
     if (!read_is_single_key(req) || (value->status != MS_OK && value->status != MS_ENOENT &&
@@ -229,6 +265,8 @@ static bool on_events(struct store *store, struct store_read_request *req, uint3
 static bool on_leases(struct store *store, struct store_read_request *req, const uint8_t *body,
                       size_t body_bytes)
 {
+    struct ms_lease_payload payload;
+    struct store_result denial;
     struct ms_lease_info info;
 
     if (body_bytes < sizeof(info)) {
@@ -240,13 +278,19 @@ static bool on_leases(struct store *store, struct store_read_request *req, const
         call_fail(&req->call, info.status == MS_ENOMEM ? STORE_BUSY : STORE_FAILED);
         return true;
     }
+    payload = (struct ms_lease_payload){.at = body + sizeof(info),
+                                        .left_bytes = body_bytes - sizeof(info)};
+    if (!access_permits_leases(store, req, payload, &denial)) {
+        call_finish(&req->call, &denial);
+        return true;
+    }
     call_finish(&req->call,
                 &(struct store_result){
                     .status = STORE_OK,
                     .code = info.status == MS_OK ? MS_RESULT_OK : MS_RESULT_LEASE_NOT_FOUND,
                     .revision = info.revision,
-                    .body = body + sizeof(info),
-                    .body_bytes = body_bytes - sizeof(info),
+                    .body = payload.at,
+                    .body_bytes = payload.left_bytes,
                     .leases = &info,
                 });
     return true;
@@ -257,10 +301,10 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
 {
     struct store_read_request *req = find(store, result->request);
 
-    if (req == NULL) {
+    if (req == NULL || deny(store, req)) {
         return true;
     }
-    if (read_is_single_key(req)) {
+    if (req->is_barrier_only || read_is_single_key(req)) {
         return false;
     }
     if (result->is_busy != 0) {

@@ -84,6 +84,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_queue_init(&store->changes_sent);
     ms_queue_init(&store->backups_unsent);
     ms_queue_init(&store->backups_sent);
+    ms_auth_init(&store->auth);
     reads_init(store);
     holds_init(store);
     if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
@@ -106,6 +107,7 @@ void store_destroy(struct store *store)
     worker_link_close(&store->raftd);
     worker_link_close(&store->storaged);
     reads_fini(store);
+    ms_auth_fini(&store->auth);
     ms_result_writer_fini(&store->payload_copy);
     inflight_fini(&store->remote);
     inflight_fini(&store->lease_times);

@@ -25,6 +25,7 @@
 
 #include "apid/store/barrier.h"
 #include "apid/store/inflight.h"
+#include "common/auth/decide.h"
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/heap.h"
@@ -161,7 +162,11 @@ struct store_history {
 /* State of a large read that apid splits into steps, one per event loop iteration. */
 struct store_steps;
 
-/* A read request. Set exactly one of the fields `op`, `leases` and `history`. */
+/*
+ * A read request. Set at most one of the fields `op`, `leases` and `history`. A request with none
+ * of them reads nothing. It only waits until the local state, including store_auth(), is up to
+ * date.
+ */
 struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
@@ -171,6 +176,11 @@ struct store_read_request {
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
+    /*
+     * The user whose permissions apply to `op` and `leases`. A history read is shared by many
+     * users, so its caller must authorize each of them with store_authorize_range().
+     */
+    uint32_t user;
     /*
      * Optional later deadline for a read that might scan many keys. It applies only once the read
      * is allowed to run, and only if it is later than call.deadline. Until then, for example while
@@ -182,6 +192,7 @@ struct store_read_request {
     /* if true, the result of a single-key lookup includes the store revision */
     bool wants_revision;
     /* The remaining fields are private to the store. */
+    bool is_barrier_only; /* true if the message to storaged requests no data */
     struct barrier_read gate;
     struct inflight_op inflight;
     struct store_steps *steps;
@@ -227,6 +238,28 @@ void store_read_lease_time(struct store *store, struct store_lease_time *query);
  * store_pump(), automatic compaction keeps that revision readable unless space runs out.
  */
 void store_hold_for_watches(struct store *store, uint64_t revision);
+
+/* ---- users and roles ---- */
+
+/* Returns true if this member knows that authentication is enabled. */
+bool store_requires_credentials(const struct store *store);
+
+/*
+ * Returns this member's copy of the users and roles, or NULL until storaged has sent it. Its rows
+ * are valid until control returns to the event loop.
+ */
+const struct ms_auth *store_auth(const struct store *store);
+
+/*
+ * Returns true if store_auth() permits the request. Otherwise sets *denial to the result with which
+ * the request must fail. Proposals and reads need no such call, because the store authorizes them.
+ */
+bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_request *request,
+                     struct store_result *denial);
+
+/* Like store_authorize(), for reading all keys in a range. */
+bool store_authorize_range(struct store *store, uint32_t user, const struct ms_key_range *range,
+                           struct store_result *denial);
 
 /* ---- members ----------------------------------------------------------------------------------*/
 

@@ -27,6 +27,7 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
         return rc;
     }
     view->epoch = epoch;
+    view->auth_checked_commit = 0;
     return MS_OK;
 }
 
@@ -62,6 +63,9 @@ int view_meta(struct view *view, struct ms_store_meta *out)
 
     if (!view_is_open(view)) {
         return MS_EUNAVAILABLE;
+    }
+    if (view->in_transaction) {
+        return ms_memdb_read_meta(view->read, out);
     }
     rc = ms_memdb_read_begin(view->read);
     if (rc != MS_OK) {
@@ -121,26 +125,71 @@ static int read_op(struct view *view, const struct store_read_request *req, size
     return rc == MS_OK ? read_result_finish_body(req, code, &view->result) : rc;
 }
 
-int view_step(struct view *view, struct ms_long_read *read)
+/* ---- transactions ---- */
+
+/* Returns VIEW_AUTH_IS_NEWER if the open transaction sees newer users and roles than apid has. */
+static int check_auth_index(struct view *view)
 {
-    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
+    static const uint8_t header_name[MS_AUTH_RECORD_NAME_BYTES] = {MS_AUTH_RECORD_TAG};
+    const uint64_t commit = ms_memdb_read_commit_id(view->read);
+    const uint8_t *header = NULL;
+    size_t header_bytes = 0;
+    int rc;
+
+    if (commit == view->auth_checked_commit) {
+        return MS_OK;
+    }
+    rc = ms_memdb_read_record(view->read, header_name, sizeof(header_name), &header, &header_bytes);
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        return rc;
+    }
+    if (ms_auth_header_index(header, header_bytes) > view->auth_index) {
+        return VIEW_AUTH_IS_NEWER;
+    }
+    view->auth_checked_commit = commit;
+    return MS_OK;
+}
+
+static int begin_read(struct view *view)
+{
     int rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
 
-    if (rc == MS_OK) {
-        rc = ms_read_scheduler_step(&view->scheduler, read, &reader);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = check_auth_index(view);
+    if (rc != MS_OK) {
         ms_memdb_read_end(view->read);
     }
     return rc;
 }
 
+int view_check_auth(struct view *view)
+{
+    const int rc = begin_read(view);
+
+    if (rc == MS_OK) {
+        ms_memdb_read_end(view->read);
+    }
+    return rc;
+}
+
+int view_step(struct view *view, struct ms_long_read *read)
+{
+    const struct ms_kv_reader reader = ms_kv_reader_from_memdb(view->read);
+    int rc = begin_read(view);
+
+    if (rc == MS_OK) {
+        rc = ms_read_scheduler_step(&view->scheduler, read, &reader);
+        ms_memdb_read_end(view->read);
+    }
+    return rc == VIEW_AUTH_IS_NEWER ? MS_EAGAIN : rc;
+}
+
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
-    int rc;
+    int rc = begin_read(view);
 
-    if (!view_is_open(view)) {
-        return MS_EUNAVAILABLE;
-    }
-    rc = ms_memdb_read_begin(view->read);
     if (rc != MS_OK) {
         return rc;
     }

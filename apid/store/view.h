@@ -18,6 +18,9 @@
 #include "common/kv/result.h"
 #include "common/types.h"
 
+/* Status of a read that found newer users and roles in the engine than apid has received. */
+#define VIEW_AUTH_IS_NEWER MS_EINTR
+
 struct view {
     struct ms_memdb *db; /* NULL while the view is closed */
     struct ms_memdb_read *read;
@@ -26,6 +29,9 @@ struct view {
      * replaces the file
      */
     uint64_t epoch;
+    raft_index auth_index; /* log index of the auth state that apid has received */
+    /* the last engine commit whose auth state was found to be no newer than apid's copy, or 0 */
+    uint64_t auth_checked_commit;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
     /*
@@ -60,10 +66,17 @@ bool view_is_in_heap_index(const struct view *view);
 int view_meta(struct view *view, struct ms_store_meta *out);
 
 /*
+ * Returns VIEW_AUTH_IS_NEWER if the engine has a newer auth state than view->auth_index. Otherwise
+ * returns MS_OK or an error of view_meta().
+ */
+int view_check_auth(struct view *view);
+
+/*
  * Performs a read and adds the number of bytes scanned to *read_bytes. The done callback runs
  * exactly once if this function returns MS_OK, and does not run otherwise.
  *
- * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Other errors
+ * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Returns
+ * VIEW_AUTH_IS_NEWER if the read must wait for an AUTH_STATE message. Other errors
  * are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT. After MS_ECORRUPT, the file must not be
  * used again.
  */

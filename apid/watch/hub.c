@@ -320,6 +320,7 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
 {
     const struct ms_key_range *range = &request->range;
     struct watch_hub *hub = stream->hub;
+    struct store_result denial;
     struct watch *watch;
 
     assert(hub->is_ready && request->from > 0);
@@ -343,6 +344,10 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         unsynced_add(watch, request->from);
     } else {
         watch->flags &= (uint8_t)~WATCH_BATCH;
+    }
+    if (store_requires_credentials(hub->options.store) &&
+        !store_authorize_range(hub->options.store, stream->user, range, &denial)) {
+        hub->must_authorize = true;
     }
     watch->from = request->from;
     *id = watch->id;
@@ -394,6 +399,7 @@ void watch_send(struct watch_hub *hub)
     const bool has_new_events = hub->commit_at.ns != 0 && !ms_queue_is_empty(&hub->ready);
     size_t sent_bytes = 0;
 
+    streams_authorize(hub);
     while (sent_bytes < SEND_BYTES_PER_ITERATION && messages_send_next(hub, &sent_bytes)) {
     }
     if (has_new_events) {

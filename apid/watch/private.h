@@ -211,6 +211,9 @@ struct watch_hub {
     /* Streams whose client is waiting for a progress notification that it requested. */
     struct ms_queue progress_requests;
     struct ms_queue waiting; /* Streams waiting for their on_ready callback. */
+    /* All watches are permitted by the auth state with this index, unless must_authorize is set. */
+    raft_index auth_index;
+    bool must_authorize;
     bool is_draining;
     bool is_in_outage; /* Whether there was an outage when streams_end() last ran. */
 
@@ -259,6 +262,9 @@ void streams_init(struct watch_hub *hub);
 
 /* Queues the progress notifications that are due. */
 void streams_pump(struct watch_hub *hub, struct ms_instant now);
+
+/* Cancels the watches whose users have lost the permission to read their keys. */
+void streams_authorize(struct watch_hub *hub);
 
 /* Ends the streams that have failed. During a graceful shutdown, ends all streams. */
 void streams_end(struct watch_hub *hub);

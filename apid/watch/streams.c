@@ -67,6 +67,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
                                     .ctx = stream->ctx,
                                     .interval = stream->interval,
                                     .ends_in_outage = stream->ends_in_outage,
+                                    .user = stream->user,
                                     .hub = hub};
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
@@ -222,6 +223,51 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
         }
     }
     return is_due;
+}
+
+/* ---- permissions ---- */
+
+/* The on_denied callback may close the stream, which sets hub->sending to NULL. */
+static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
+{
+    struct ms_queue_node *node = ms_queue_first(&stream->watches);
+
+    for (hub->sending = stream; hub->sending != NULL && node != NULL;) {
+        const struct watch *watch = watch_of(node);
+        const struct ms_key_range range = watch_range(watch);
+        const int64_t id = watch->id;
+        struct store_result denial;
+
+        node = ms_queue_next(&stream->watches, node);
+        if (!store_authorize_range(hub->options.store, stream->user, &range, &denial)) {
+            denial.body_bytes = 0; /* The denied key points into the watch, which is freed next. */
+            (void)watch_cancel(stream, id);
+            stream->calls->on_denied(stream->ctx, id, &denial);
+        }
+    }
+    hub->sending = NULL;
+}
+
+void streams_authorize(struct watch_hub *hub)
+{
+    const struct ms_auth *auth = store_auth(hub->options.store);
+
+    if (auth == NULL || !auth->is_enabled ||
+        (auth->index == hub->auth_index && !hub->must_authorize)) {
+        return;
+    }
+    hub->auth_index = auth->index;
+    hub->must_authorize = false;
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
+        struct ms_queue_node *node = ms_queue_first(&hub->streams[i]);
+
+        while (node != NULL) {
+            struct watch_stream *stream = stream_of(node);
+
+            node = ms_queue_next(&hub->streams[i], node);
+            authorize_stream(hub, stream);
+        }
+    }
 }
 
 /* ---- ending streams ---- */

@@ -72,6 +72,11 @@ struct watch_calls {
      */
     void (*on_compacted)(void *ctx, int64_t id, uint64_t compact_revision);
     /*
+     * Reports that a watch was canceled because the stream's user may no longer read its keys.
+     * `denial` is the result of store_authorize_range().
+     */
+    void (*on_denied)(void *ctx, int64_t id, const struct store_result *denial);
+    /*
      * Reports that all events up to `revision` were delivered. `id` is WATCH_ALL for the whole
      * stream, or the id of a watch that has the WATCH_PROGRESS flag.
      */
@@ -110,6 +115,7 @@ struct watch_stream {
      * v3 API leaves this flag false, because it ends such streams itself.
      */
     bool ends_in_outage;
+    uint32_t user; /* The user whose permissions apply to the watches of the stream. */
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
     struct ms_queue_node node; /* Links the stream into hub->streams. */
@@ -191,7 +197,8 @@ bool watch_is_ready(const struct watch_hub *hub);
 void watch_wait(struct watch_stream *stream);
 
 /*
- * Adds a watch to the stream and stores its id in *id. The hub must be ready.
+ * Adds a watch to the stream and stores its id in *id. The hub must be ready. If the stream's user
+ * may not read the keys, the watch receives no events, and the next watch_send() calls on_denied.
  *
  *   MS_EEXIST   The stream already has a watch with the requested id.
  *   MS_EINVAL   The key range is empty, or a key is too long.

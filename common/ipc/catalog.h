@@ -96,7 +96,8 @@ enum ms_link_kind {
     X(0x040e, STORE_RESULT,      API_STORE,  STORAGED, APID,     struct ms_store_result,      LONG)      \
     X(0x0410, BACKUP_READ,       API_STORE,  APID,     STORAGED, struct ms_backup_read,       NONE)      \
     X(0x0411, BACKUP_CHUNK,      API_STORE,  STORAGED, APID,     struct ms_backup_chunk,      BYTES)     \
-    X(0x0412, BACKUP_END,        API_STORE,  APID,     STORAGED, struct ms_backup_end,        NONE)
+    X(0x0412, BACKUP_END,        API_STORE,  APID,     STORAGED, struct ms_backup_end,        NONE)      \
+    X(0x0413, AUTH_STATE,        API_STORE,  STORAGED, APID,     struct ms_auth_state,        LONG)
 /* clang-format on */
 
 enum ms_ipc_type {
@@ -584,6 +585,15 @@ struct ms_apply_snapshot {
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */
     raft_index read_floor;
+};
+
+/*
+ * AUTH_STATE: delivers all users and roles, as encoded by ms_auth_encode(). storaged sends it after
+ * every change, before any other message. On a new link it precedes STORE_OPENED, unless the
+ * cluster has never had users or roles.
+ */
+struct ms_auth_state {
+    raft_index index; /* log index of the last change */
 };
 
 /*

@@ -1,7 +1,11 @@
 #include "common/kv/command_version.h"
 
-uint32_t ms_command_required_version(const struct ms_command *command, struct ms_op_tree *scratch)
+#include "common/kv/auth_change.h"
+
+static uint32_t version_of_kind(const struct ms_command *command, struct ms_op_tree *scratch)
 {
+    struct ms_auth_change change;
+
     switch (command->kind) {
     case MS_COMMAND_OP:
         if (ms_op_decode(command->body, command->body_bytes, scratch) != MS_OK) {
@@ -22,6 +26,19 @@ uint32_t ms_command_required_version(const struct ms_command *command, struct ms
         return MS_CLUSTER_VERSION_1;
     case MS_COMMAND_STATE_CHECK:
         return MS_CLUSTER_VERSION_2;
+    case MS_COMMAND_AUTH:
+        return ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK
+                   ? MS_CLUSTER_VERSION_2
+                   : MS_COMMAND_VERSION_UNKNOWN;
     }
     return MS_COMMAND_VERSION_UNKNOWN;
+}
+
+uint32_t ms_command_required_version(const struct ms_command *command, struct ms_op_tree *scratch)
+{
+    const uint32_t version = version_of_kind(command, scratch);
+
+    return version == MS_CLUSTER_VERSION_1 && command->user != MS_USER_ANONYMOUS
+               ? MS_CLUSTER_VERSION_2
+               : version;
 }

@@ -65,6 +65,12 @@ static struct lease *find(const struct lease_table *lease_table, uint64_t id)
     return node == NULL ? NULL : MS_CONTAINER_OF(node, struct lease, node);
 }
 
+void lease_table_set_writer(struct lease_table *lease_table, uint64_t id,
+                            struct lease_writer writer)
+{
+    find(lease_table, id)->writer = writer;
+}
+
 const struct lease *lease_table_find(const struct lease_table *lease_table, uint64_t id)
 {
     return find(lease_table, id);

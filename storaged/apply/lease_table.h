@@ -47,6 +47,12 @@
 /* Maximum number of leases. The limit bounds memory use and startup time. */
 #define LEASES_MAX 1000000
 
+/* A user who was allowed to write all keys of a lease at the given revision of the auth state. */
+struct lease_writer {
+    uint32_t user; /* 0 if no such user is known */
+    uint32_t auth_revision;
+};
+
 struct lease {
     struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
@@ -55,6 +61,7 @@ struct lease {
     raft_index renewal_index; /* log index of the grant or the last renewal */
     /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
     bool is_key_owned;
+    struct lease_writer writer; /* a cache that is neither stored nor replicated */
 };
 
 struct lease_table;
@@ -101,6 +108,10 @@ const struct lease *lease_table_find(const struct lease_table *lease_table, uint
  */
 void lease_table_each(const struct lease_table *lease_table,
                       void (*visit)(void *ctx, const struct lease *lease), void *ctx);
+
+/* Sets the `writer` field of an existing lease. */
+void lease_table_set_writer(struct lease_table *lease_table, uint64_t id,
+                            struct lease_writer writer);
 
 /* ---- changes, which require an open engine batch ---- */
 

@@ -13,29 +13,41 @@
 
 #define CODE_BITS 5
 #define CODE_MASK ((1u << CODE_BITS) - 1)
-_Static_assert(MS_RESULT_CODE_MAX < CODE_MASK, "every result code must fit in CODE_BITS");
+
+/*
+ * CODE_BITS can hold only the result codes below LOW_CODES. A higher code is stored minus
+ * LOW_CODES, and is marked with a combination of flags that no outcome has.
+ */
+#define LOW_CODES       CODE_MASK
+#define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)
+_Static_assert(MS_RESULT_CODE_MAX < 2 * LOW_CODES, "every result code must fit in CODE_BITS");
 
 /* ---- outcome encoding ---- */
 
 uint64_t session_slot_encode(struct op_outcome outcome)
 {
-    assert(outcome.revision <= SESSIONS_REVISION_MAX);
-    return outcome.revision << 8 | (uint64_t)outcome.flags << CODE_BITS |
-           ((uint64_t)outcome.code + 1);
+    const bool is_high = outcome.code >= LOW_CODES;
+    const uint64_t flags = is_high ? HIGH_CODE_FLAGS : outcome.flags;
+
+    assert(outcome.revision <= SESSIONS_REVISION_MAX && (!is_high || outcome.flags == 0));
+    return outcome.revision << 8 | flags << CODE_BITS | (outcome.code % LOW_CODES + 1);
 }
 
 struct op_outcome session_slot_decode(uint64_t slot)
 {
-    return (struct op_outcome){.revision = slot >> 8,
-                               .code = (enum ms_result_code)((slot & CODE_MASK) - 1),
-                               .flags = (unsigned)(slot & 0xff) >> CODE_BITS};
+    const unsigned flags = (unsigned)(slot & 0xff) >> CODE_BITS;
+    const bool is_high = flags == HIGH_CODE_FLAGS;
+
+    return (struct op_outcome){
+        .revision = slot >> 8,
+        .code = (enum ms_result_code)((slot & CODE_MASK) - 1 + (is_high ? LOW_CODES : 0)),
+        .flags = is_high ? 0 : flags};
 }
 
 static bool slot_is_valid(uint64_t slot)
 {
-    uint64_t code = slot & CODE_MASK;
-
-    return slot == 0 || (code >= 1 && code <= MS_RESULT_CODE_MAX + 1);
+    return slot == 0 ||
+           ((slot & CODE_MASK) != 0 && session_slot_decode(slot).code <= MS_RESULT_CODE_MAX);
 }
 
 static bool has_body(uint64_t slot)

@@ -18,7 +18,7 @@
  *          8   8  the session's watermark at that index
  *         16   .  SESSIONS_CHUNK outcomes of 8 bytes each: 0 if unused, or from the lowest bit
  *                   5 bits  code + 1
- *                   3 bits  enum op_outcome_flag
+ *                   3 bits  enum op_outcome_flag; the value 3 instead adds 31 to the code
  *                  56 bits  revision
  *
  * A result body (common/kv/result.h) is stored in a separate record unless it is too large:

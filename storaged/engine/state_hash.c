@@ -78,7 +78,8 @@ static int check_canceled(const struct hasher *hasher, struct ms_err *err)
 static bool is_hashed(uint8_t tag)
 {
     return tag == ENGINE_RECORD_LEASE || tag == ENGINE_RECORD_ATTACHED ||
-           tag == ENGINE_RECORD_ALARMS || tag == ENGINE_RECORD_SESSION || tag == ENGINE_RECORD_BODY;
+           tag == ENGINE_RECORD_ALARMS || tag == ENGINE_RECORD_SESSION ||
+           tag == ENGINE_RECORD_BODY || tag == ENGINE_RECORD_AUTH;
 }
 
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,

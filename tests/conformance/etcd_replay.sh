@@ -12,7 +12,7 @@ replayer=$here/replay.py
 known=$here/../data/etcd/known-differences
 ports=$here/free_ports.py
 engines="memory $([ "${ROCKSDB:-1}" = 1 ] && echo rocksdb)"
-groups="lease kv txn watch compaction maintenance cluster malformed probe lock-election"
+groups="lease kv txn watch compaction maintenance cluster malformed probe lock-election auth"
 work=$(mktemp -d) || exit 2
 trap 'kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
 

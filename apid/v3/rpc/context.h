@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "apid/auth/auth.h"
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
 #include "common/config/config.h"
@@ -27,6 +28,7 @@ struct ticket_table;
 struct v3 {
     struct store *store;
     struct watch_hub *watches;
+    struct auth *auth;
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     uint64_t timeout_ms; /* Request timeout. */

@@ -135,6 +135,41 @@ enum v3_error v3_error_of_result(uint32_t code)
     case MS_RESULT_TOO_MANY_LEASES:
     case MS_RESULT_TOO_MANY_ALARMS:
         return V3_ERROR_BUSY;
+    case MS_RESULT_NO_CREDENTIALS:
+    case MS_RESULT_EMPTY_USER_NAME:
+        return V3_ERROR_NO_CREDENTIALS;
+    case MS_RESULT_INVALID_TOKEN:
+        return V3_ERROR_INVALID_TOKEN;
+    case MS_RESULT_PERMISSION_DENIED:
+        return V3_ERROR_PERMISSION_DENIED;
+    case MS_RESULT_WRONG_PASSWORD:
+        return V3_ERROR_WRONG_PASSWORD;
+    case MS_RESULT_AUTH_DISABLED:
+        return V3_ERROR_NO_AUTH;
+    case MS_RESULT_USER_EXISTS:
+        return V3_ERROR_USER_EXISTS;
+    case MS_RESULT_USER_NOT_FOUND:
+        return V3_ERROR_NO_USER;
+    case MS_RESULT_ROLE_EXISTS:
+        return V3_ERROR_ROLE_EXISTS;
+    case MS_RESULT_ROLE_NOT_FOUND:
+        return V3_ERROR_NO_ROLE;
+    case MS_RESULT_ROLE_NOT_GRANTED:
+        return V3_ERROR_ROLE_NOT_GRANTED;
+    case MS_RESULT_PERMISSION_NOT_GRANTED:
+        return V3_ERROR_PERMISSION_NOT_GRANTED;
+    case MS_RESULT_NO_ROOT_USER:
+        return V3_ERROR_NO_ROOT_USER;
+    case MS_RESULT_NO_ROOT_ROLE:
+        return V3_ERROR_NO_ROOT_ROLE;
+    case MS_RESULT_EMPTY_ROLE_NAME:
+        return V3_ERROR_EMPTY_ROLE;
+    case MS_RESULT_INVALID_NAME:
+        return V3_ERROR_BAD_NAME;
+    case MS_RESULT_INVALID_AUTH_CHANGE:
+        return V3_ERROR_BAD_AUTH_CHANGE;
+    case MS_RESULT_AUTH_FULL:
+        return V3_ERROR_AUTH_FULL;
     case MS_RESULT_NOT_FOUND:
     case MS_RESULT_CONDITION_FAILED:
     case MS_RESULT_INVALID:
@@ -144,4 +179,10 @@ enum v3_error v3_error_of_result(uint32_t code)
         break;
     }
     return V3_ERROR_FAILED;
+}
+
+enum v3_error v3_error_of_denial(const struct store_result *denial)
+{
+    return denial->status != STORE_OK ? v3_error_of_store(denial->status)
+                                      : v3_error_of_result(denial->code);
 }

@@ -72,7 +72,29 @@ enum v3_code {
     X(NOT_CAPABLE, FAILED_PRECONDITION, "etcdserver: not capable")                                 \
     X(NO_DOWNGRADE, INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")              \
     X(NO_AUTH, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")                   \
-    X(UNIMPLEMENTED, UNIMPLEMENTED, "etcdserver: unimplemented")                        \
+    X(NO_CREDENTIALS, INVALID_ARGUMENT, "etcdserver: user name is empty")                          \
+    X(INVALID_TOKEN, UNAUTHENTICATED, "etcdserver: invalid auth token")                            \
+    X(WRONG_PASSWORD, INVALID_ARGUMENT,                                                            \
+      "etcdserver: authentication failed, invalid user ID or password")                            \
+    X(PERMISSION_DENIED, PERMISSION_DENIED, "etcdserver: permission denied")                       \
+    X(USER_EXISTS, FAILED_PRECONDITION, "etcdserver: user name already exists")                    \
+    X(NO_USER, FAILED_PRECONDITION, "etcdserver: user name not found")                             \
+    X(ROLE_EXISTS, FAILED_PRECONDITION, "etcdserver: role name already exists")                    \
+    X(NO_ROLE, FAILED_PRECONDITION, "etcdserver: role name not found")                             \
+    X(EMPTY_ROLE, INVALID_ARGUMENT, "etcdserver: role name is empty")                              \
+    X(ROLE_NOT_GRANTED, FAILED_PRECONDITION, "etcdserver: role is not granted to the user")        \
+    X(PERMISSION_NOT_GRANTED, FAILED_PRECONDITION,                                                 \
+      "etcdserver: permission is not granted to the role")                                         \
+    X(NO_PERMISSION, INVALID_ARGUMENT, "etcdserver: permission not given")                         \
+    X(NO_ROOT_USER, FAILED_PRECONDITION, "etcdserver: root user does not exist")                   \
+    X(NO_ROOT_ROLE, FAILED_PRECONDITION, "etcdserver: root user does not have root role")          \
+    X(BAD_AUTH_CHANGE, INVALID_ARGUMENT, "etcdserver: invalid auth management")                    \
+    X(BAD_NAME, INVALID_ARGUMENT,                                                                  \
+      "etcdserver: a name must be at most 256 bytes of UTF-8 without control characters")          \
+    X(LONG_PASSWORD, INVALID_ARGUMENT, "etcdserver: password is longer than 1024 bytes")           \
+    X(BAD_HASH, INVALID_ARGUMENT,                                                                  \
+      "etcdserver: hashedPassword must be a base64-encoded bcrypt hash with a cost of 4 to 14")    \
+    X(AUTH_FULL, RESOURCE_EXHAUSTED, "etcdserver: too many users, roles and permissions")          \
     X(STREAMS, RESOURCE_EXHAUSTED,                                                                 \
       "etcdserver: too many streams on this connection; see --max-concurrent-streams")             \
     X(STALLED, UNAVAILABLE, "etcdserver: the client stopped reading the stream")                    \
@@ -111,5 +133,8 @@ enum v3_error v3_error_of_store(enum store_status status);
 
 /* Returns the error for an enum ms_result_code value, or V3_ERROR_NONE for MS_RESULT_OK. */
 enum v3_error v3_error_of_result(uint32_t code);
+
+/* Returns the error for a request that store_authorize() did not permit. */
+enum v3_error v3_error_of_denial(const struct store_result *denial);
 
 #endif

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "apid/v3/codec/proto.h"
+#include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/decompress.h"
 #include "apid/v3/rpc/streams.h"
 #include "common/be.h"
@@ -58,6 +59,7 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 static bool learner_serves(const struct rpc *rpc)
 {
     switch (rpc->reply.call->id) {
+    case V3_CALL_AUTHENTICATE: /* A client must log in before it can make the other calls. */
     case V3_CALL_STATUS:
     case V3_CALL_SNAPSHOT:
     case V3_CALL_HEALTH_CHECK:
@@ -77,15 +79,13 @@ static void serve(struct rpc *rpc)
 {
     const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
-    if (rpc->handler == NULL) {
-        rpc_reject(rpc, V3_ERROR_UNIMPLEMENTED);
-    } else if (raft->is_learner != 0 && !learner_serves(rpc)) {
+    if (raft->is_learner != 0 && !learner_serves(rpc)) {
         rpc_reject(rpc, V3_ERROR_LEARNER);
     } else if (raft->leader == 0 && rpc_requires_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);
     } else {
         rpc->arena.limit_bytes = RESPONSE_ARENA_BYTES;
-        rpc->handler(rpc);
+        access_serve(rpc);
     }
 }
 

@@ -53,6 +53,10 @@ void rpc_release_request(struct rpc *rpc)
         rpc->on_request_end(rpc);
     }
     rpc->on_request_end = NULL;
+    if (rpc->auth_call != NULL) {
+        auth_cancel(rpc->auth_call);
+        rpc->auth_call = NULL;
+    }
     if (!rpc->stays_open) {
         rpc->on_health_change = NULL;
         rpc->on_sent = NULL;
@@ -135,6 +139,8 @@ void rpc_reject(struct rpc *rpc, enum v3_error error)
 {
     if (error == V3_ERROR_TIMED_OUT && is_client_timeout(rpc)) {
         error = V3_ERROR_DEADLINE;
+    } else if (error == V3_ERROR_PERMISSION_DENIED) {
+        ms_metrics_add(rpc->v3->metrics, MS_METRIC_AUTH_DENIALS, 1);
     }
     rpc_end(rpc, v3_error_code(error), v3_error_text(error));
 }
@@ -202,6 +208,7 @@ static void propose(struct rpc *rpc, const struct ms_command *command, const str
         (struct store_proposal){.call = begin_store_call(rpc, &rpc->proposal.call, on_store, next),
                                 .command = *command,
                                 .op = op};
+    rpc->proposal.command.user = rpc->user;
     store_propose(rpc->v3->store, &rpc->proposal);
 }
 
@@ -214,6 +221,7 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 static void read(struct rpc *rpc, const struct store_read_request *request, rpc_next *next)
 {
     rpc->read_request = *request;
+    rpc->read_request.user = rpc->user;
     rpc->read_request.scan_deadline = rpc->scan_deadline;
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
     if (request->leases != NULL && rpc->scan_deadline.ns != 0) {
@@ -251,11 +259,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
 
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next)
 {
-    static const uint8_t any_key;
-
-    rpc->op = (struct ms_op){
-        .kind = MS_OP_RANGE, .flags = MS_OP_COUNT_ONLY, .range = {.key = &any_key, .key_bytes = 1}};
-    rpc_operate(rpc, false, next);
+    read(rpc, &(struct store_read_request){.op = NULL}, next);
 }
 
 void rpc_read_leases(struct rpc *rpc, rpc_next *next)
@@ -292,6 +296,24 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
         rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
     }
     store_read_backup(rpc->v3->store, &rpc->backup);
+}
+
+struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next)
+{
+    struct auth_call *call = v3_arena_alloc(&rpc->arena, sizeof(*call));
+
+    if (call == NULL) {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+        return NULL;
+    }
+    call->done = on_store;
+    call->ctx = rpc;
+    call->deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms);
+    call->exchange = rpc->reply.exchange;
+    call->user = rpc->user;
+    rpc->auth_call = call;
+    rpc->next = next;
+    return call;
 }
 
 /* ---- client metadata ---- */

@@ -36,6 +36,8 @@ struct rpc {
     struct reply reply;  /* The call's HTTP exchange, method and encoding. */
     const void *request; /* The decoded request message, which points into the request body. */
     struct v3_arena arena;
+    uint32_t user;        /* The user who sent the request; see access.h. */
+    enum v3_error denial; /* Why a request to create a watch must be rejected, or V3_ERROR_NONE. */
     struct ms_op op; /* The operation that rpc_operate() executes. The service sets this field. */
     /* The lease query that rpc_read_leases() executes. The service sets this field. */
     struct ms_lease_read lease_read;
@@ -72,7 +74,7 @@ struct rpc {
      */
     struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
-    rpc_handler *handler;    /* NULL if the method is known but not implemented. */
+    rpc_handler *handler;
     struct v3_span requests; /* Encoded requests that have not been processed yet. */
     /*
      * Owned buffer that holds the unprocessed requests of a long-lived call. The `requests` field
@@ -104,6 +106,7 @@ struct rpc {
     struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
     struct store_call *pending_call; /* The store call in progress, or NULL. */
+    struct auth_call *auth_call;     /* The latest call of apid/auth/ for this request, or NULL. */
     union {
         struct store_proposal proposal;
         struct store_read_request read_request;
@@ -132,7 +135,7 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /*
  * Runs the `next` callback once this member has applied every entry that was committed when this
- * function was called. The wait is implemented as a linearizable read, which overwrites rpc->op.
+ * function was called.
  */
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 
@@ -156,6 +159,18 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
  * Reads the next chunk of a backup. The service must call store_end_backup() from on_request_end.
  */
 void rpc_read_backup(struct rpc *rpc, rpc_next *next);
+
+/*
+ * Prepares a call of apid/auth/ whose result is handled like that of a store operation. If memory
+ * is exhausted, ends the RPC with an error and returns NULL.
+ */
+struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next);
+
+/* Converts a field of a message to the type that common/auth/ uses. */
+static inline struct ms_auth_bytes rpc_auth_bytes(struct v3_span span)
+{
+    return (struct ms_auth_bytes){.data = span.data, .len_bytes = span.len_bytes};
+}
 
 /* ---- errors and streaming responses ---- */
 

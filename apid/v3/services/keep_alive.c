@@ -163,8 +163,8 @@ void v3_lease_keep_alive(struct rpc *rpc)
         (struct store_call){.done = on_renewed,
                             .ctx = renewal,
                             .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
-    renewal->proposal.command =
-        (struct ms_command){.kind = MS_COMMAND_LEASE_RENEW, .lease.lease = (uint64_t)request->id};
+    renewal->proposal.command = (struct ms_command){
+        .kind = MS_COMMAND_LEASE_RENEW, .user = rpc->user, .lease.lease = (uint64_t)request->id};
     ms_queue_append(&keepalive_stream->renewals, &renewal->node);
     rpc->v3->renewals++;
     keepalive_stream->is_request_pending = true;

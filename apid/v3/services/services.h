@@ -40,7 +40,11 @@ rpc_handler v3_maintenance_alarm, v3_maintenance_hash, v3_maintenance_status,
 rpc_handler v3_maintenance_snapshot;
 
 /* Handlers of the Auth service (auth.c). */
-rpc_handler v3_auth_authenticate, v3_auth_disable, v3_auth_status;
+rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_status, v3_auth_user_add,
+    v3_auth_user_get, v3_auth_user_list, v3_auth_user_delete, v3_auth_user_change_password,
+    v3_auth_user_grant_role, v3_auth_user_revoke_role, v3_auth_role_add, v3_auth_role_get,
+    v3_auth_role_list, v3_auth_role_delete, v3_auth_role_grant_permission,
+    v3_auth_role_revoke_permission;
 
 /* Handlers of the gRPC health checking protocol (health.c). */
 rpc_handler v3_health_check, v3_health_watch;

@@ -106,14 +106,15 @@ static void destroy(struct ticket *ticket)
 }
 
 /* Proposes ticket->txn. The ticket may be freed before this function returns. */
-static void propose(struct ticket *ticket, store_done *done, void (*on_overdue)(void *ctx))
+static void propose(struct ticket *ticket, uint32_t user, store_done *done,
+                    void (*on_overdue)(void *ctx))
 {
     ticket->is_pending = true;
     ticket->proposal = (struct store_proposal){
         .call = {.done = done,
                  .ctx = ticket,
                  .deadline = ms_clock_add_ms(ms_clock_now(), ticket->v3->timeout_ms)},
-        .command.kind = MS_COMMAND_OP,
+        .command = {.kind = MS_COMMAND_OP, .user = user},
         .op = &ticket->txn,
         .on_overdue = on_overdue};
     store_propose(ticket->v3->store, &ticket->proposal);
@@ -148,7 +149,13 @@ static void withdraw(struct ticket *ticket)
     ticket->txn = (struct ms_op){
         .kind = MS_OP_TXN,
         .txn = {.compares = ticket->compares, .compare_count = 1, .success = {ticket->ops, 1}}};
-    propose(ticket, on_withdrawn, NULL);
+    /*
+     * The node deletes the key on its own authority, because the user may have lost the permission.
+     * Cluster version 1 has no users, so the command names one only if authentication is enabled.
+     */
+    propose(ticket,
+            store_requires_credentials(ticket->v3->store) ? MS_USER_SYSTEM : MS_USER_ANONYMOUS,
+            on_withdrawn, NULL);
 }
 
 static void abandon(struct ticket *ticket)
@@ -378,5 +385,5 @@ void ticket_write(struct ticket *ticket)
         return;
     }
     ticket->rpc->awaits_store = true;
-    propose(ticket, on_written, on_write_overdue);
+    propose(ticket, ticket->rpc->user, on_written, on_write_overdue);
 }

@@ -73,6 +73,12 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
     wait_queue_refresh(ctx);
 }
 
+static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
+{
+    (void)id;
+    rpc_reject(((struct wait_queue *)ctx)->rpc, v3_error_of_denial(denial));
+}
+
 static void on_end(void *ctx, enum watch_end reason)
 {
     rpc_reject(((struct wait_queue *)ctx)->rpc,
@@ -90,11 +96,12 @@ void wait_queue_init(struct wait_queue *queue)
         .on_ready = on_ready,
         .on_events = on_events,
         .on_compacted = on_compacted,
+        .on_denied = on_denied,
         .on_end = on_end,
         .unsent = unsent,
     };
 
-    queue->stream = (struct watch_stream){.calls = &calls, .ctx = queue};
+    queue->stream = (struct watch_stream){.calls = &calls, .ctx = queue, .user = queue->rpc->user};
     watch_stream_init(queue->rpc->v3->watches, &queue->stream);
     http_detect_disconnect(queue->rpc->reply.exchange);
 }

@@ -2,6 +2,7 @@
  * The Watch service. On one bidirectional stream, the client creates and cancels watches and
  * receives their events.
  */
+#include <stdio.h>
 #include <string.h>
 
 #include "apid/v3/services/operation.h"
@@ -84,6 +85,33 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
                                                .compact_revision = (int64_t)compact_revision};
 
     rpc_send(watcher->rpc, &response);
+}
+
+/* Tells the client that it may not watch the keys. `id` is WATCH_ALL if no watch was created. */
+static void send_denial(struct rpc *rpc, int64_t id, enum v3_error error)
+{
+    static const char *const code_names[] = {[V3_INVALID_ARGUMENT] = "InvalidArgument",
+                                             [V3_PERMISSION_DENIED] = "PermissionDenied",
+                                             [V3_RESOURCE_EXHAUSTED] = "ResourceExhausted",
+                                             [V3_UNAUTHENTICATED] = "Unauthenticated"};
+    struct v3_watch_response response = {.header =
+                                             rpc_header(rpc, store_known_revision(rpc->v3->store)),
+                                         .watch_id = id,
+                                         .created = id == WATCH_ALL,
+                                         .canceled = true};
+    char reason[160];
+
+    /* etcd's Go client compares this text to decide whether to log in again. */
+    (void)snprintf(reason, sizeof(reason), "rpc error: code = %s desc = %s",
+                   code_names[v3_error_code(error)], v3_error_text(error));
+    response.cancel_reason = v3_text(reason);
+    ms_metrics_add(rpc->v3->metrics, MS_METRIC_AUTH_DENIALS, error == V3_ERROR_PERMISSION_DENIED);
+    rpc_send(rpc, &response);
+}
+
+static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
+{
+    send_denial(((struct watcher *)ctx)->rpc, id, v3_error_of_denial(denial));
 }
 
 static void on_progress(void *ctx, int64_t id, uint64_t revision)
@@ -244,6 +272,7 @@ static struct watcher *create(struct rpc *rpc)
         .on_ready = serve,
         .on_events = on_events,
         .on_compacted = on_compacted,
+        .on_denied = on_denied,
         .on_progress = on_progress,
         .on_end = on_end,
         .unsent = unsent,
@@ -268,6 +297,12 @@ void v3_watch(struct rpc *rpc)
 {
     struct watcher *watcher = rpc->state != NULL ? rpc->state : create(rpc);
 
+    if (rpc->denial != V3_ERROR_NONE) {
+        send_denial(rpc, WATCH_ALL, rpc->denial);
+        rpc_done(rpc);
+        return;
+    }
+    watcher->stream.user = rpc->user;
     if (watch_is_ready(rpc->v3->watches)) {
         serve(watcher);
     } else {

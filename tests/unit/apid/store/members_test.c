@@ -49,19 +49,35 @@ static void respond(uint64_t request, uint32_t code, const char *text)
     ms_link_flush(&fixture.raftd);
 }
 
-Test(members, requests_reach_raftd_and_complete)
+TestSuite(members, .fini = memory_remove);
+
+/* The HTTP/2 preface, an empty SETTINGS frame, and a HEADERS frame for "DELETE /4". */
+static const char delete_over_http2[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+                                        "\0\0\0\4\0\0\0\0\0"
+                                        "\0\0\x10\1\5\0\0\0\1"
+                                        "\2\6DELETE\x86\4\2/4\1\1x";
+
+/* Starts apid as the only member, with the key "/5". A membership change first reads the store. */
+static void start_node(uint64_t timeout_ms)
 {
-    struct ms_raft_status status = {.self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
-    struct ms_member_request request;
-    char url[256];
-    int fd;
+    const struct ms_raft_status status = {
+        .self = 1, .leader = 1, .sole_voter = 1, .member_count = 1};
 
     memory_create();
     (void)memory_put("/5", "v", 1);
     memory_close_writer();
-    fixture_start(1000);
+    fixture_start(timeout_ms);
     ms_status_page_write(fixture.status_page, &status, true);
     fixture_open_store(1, 0);
+}
+
+Test(members, requests_reach_raftd_and_complete)
+{
+    struct ms_member_request request;
+    char url[256];
+    int fd;
+
+    start_node(1000);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "http://127.0.0.1:42379\n");
     request = receive_request(url, sizeof(url));
@@ -84,8 +100,6 @@ Test(members, requests_reach_raftd_and_complete)
     /* "/5" is also an existing key, so the request is ambiguous. */
     fixture_expect_start(fixture_request(fd, "DELETE /5 HTTP/1.1\r\nHost: x\r\n\r\n"),
                          "HTTP/1.1 409");
-    view_close(&fixture.apid.store->view);
-    memory_remove();
     (void)close(fd);
 }
 
@@ -103,7 +117,7 @@ Test(members, rejections_map_to_http_status_with_reason)
     char url[256];
     int fd;
 
-    fixture_start(1000);
+    start_node(1000);
     fd = fixture_connect(fixture.port);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         const char *response;
@@ -125,7 +139,7 @@ Test(members, invalid_request_is_not_sent_to_raftd)
     struct ms_ipc_message message;
     int fd;
 
-    fixture_start(1000);
+    start_node(1000);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "127.0.0.1:42379");
     fixture_expect_start(fixture_receive(fd, false), "HTTP/1.1 400");
@@ -147,7 +161,7 @@ Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
     char url[256];
     int fd;
 
-    fixture_start(2000);
+    start_node(2000);
     fd = fixture_connect(fixture.port);
     start_add(fd, "3", "http://h:1");
     (void)receive_request(url, sizeof(url));
@@ -168,7 +182,7 @@ Test(members, unsent_change_waits_for_the_next_raftd)
     char url[256];
     int fd;
 
-    fixture_start(2000);
+    start_node(2000);
     store_on_peer_down(fixture.apid.store, &down);
     fd = fixture_connect(fixture.port);
     start_add(fd, "3", "http://h:1");
@@ -186,7 +200,7 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
     char url[256];
     int fd;
 
-    fixture_start(100);
+    start_node(100);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "http://h:1");
     request = receive_request(url, sizeof(url));
@@ -207,7 +221,7 @@ Test(members, pending_changes_are_limited)
     int fds[STORE_MEMBER_CHANGES_MAX];
     int fd;
 
-    fixture_start(2000);
+    start_node(2000);
     for (size_t i = 0; i < STORE_MEMBER_CHANGES_MAX; i++) {
         fds[i] = fixture_connect(fixture.port);
         start_add(fds[i], "3", "http://h:1");
@@ -224,4 +238,23 @@ Test(members, pending_changes_are_limited)
         (void)close(fds[i]);
     }
     (void)close(fd);
+}
+
+Test(members, a_client_can_disconnect_during_a_change)
+{
+    struct ms_member_request request;
+    char url[256];
+    int fd;
+
+    start_node(FIXTURE_TIMEOUT_MS);
+    fd = fixture_connect(fixture.port);
+    /* Only HTTP/2 notices at once that a client is gone. */
+    cr_assert_eq(write(fd, delete_over_http2, sizeof(delete_over_http2) - 1),
+                 sizeof(delete_over_http2) - 1);
+    request = receive_request(url, sizeof(url));
+    (void)close(fd);
+    fixture_wait_for(0);
+    respond(request.request, MS_MEMBER_OK, "");
+    fixture_run_once();
+    cr_assert_eq(fixture.apid.store->changes_count, 0);
 }

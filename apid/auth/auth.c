@@ -1,0 +1,476 @@
+#include "apid/auth/auth.h"
+
+#include <stdlib.h>
+
+#include "apid/auth/secret_cache.h"
+
+/* Interval at which the calls that wait for a password hash are checked for their deadlines. */
+#define EXPIRE_INTERVAL_MS 100
+
+_Static_assert(MS_AUTH_PUBLIC_KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "tokens use Ed25519");
+
+struct auth {
+    struct auth_options options;
+    struct passwords *passwords;
+    struct ms_queue waiting; /* the calls whose password job is pending */
+    struct ms_instant expire_at;
+    uint8_t public_key[crypto_sign_PUBLICKEYBYTES];
+    uint8_t secret_key[crypto_sign_SECRETKEYBYTES];
+    struct secret_cache tokens;
+};
+
+/* Returns the Raft status without the member list, or a zeroed status if it is unavailable. */
+static void read_status(const struct auth *auth, struct ms_raft_status *out)
+{
+    if (ms_status_page_read(auth->options.status_page, false, out) != MS_OK) {
+        out->leader = 0;
+        out->cluster_id = 0;
+    }
+}
+
+/* ---- identifying the user ---- */
+
+/* The user that a request's credentials identify in this member's copy of the auth state. */
+struct identity {
+    enum ms_result_code code; /* MS_RESULT_OK if `user` is valid */
+    uint32_t user;
+    /* True if the credentials suggest that a later auth state has enabled authentication. */
+    bool suggests_newer_state;
+};
+
+static bool are_claims_current(const struct ms_auth *state, const struct token_claims *claims)
+{
+    return ms_auth_find_id(state, MS_AUTH_ADD_TOKEN_KEY, claims->key_id) != NULL &&
+           ms_auth_find_id(state, MS_AUTH_ADD_USER, claims->user) != NULL &&
+           ms_clock_wall_ms() < claims->expires_ms;
+}
+
+static struct identity identify_token(struct auth *auth, const struct ms_auth *state,
+                                      struct request_text text)
+{
+    const struct token_claims *cached = secret_cache_find(&auth->tokens, text.data, text.len_bytes);
+    struct identity invalid = {.code = MS_RESULT_INVALID_TOKEN};
+    struct ms_raft_status status;
+    struct token token;
+
+    if (cached != NULL) {
+        return are_claims_current(state, cached) ? (struct identity){.user = cached->user}
+                                                 : invalid;
+    }
+    if (!token_parse(text, &token)) {
+        return invalid;
+    }
+    read_status(auth, &status);
+    invalid.suggests_newer_state = token.claims.key_id >= state->next_id;
+    if (token.claims.cluster_id != status.cluster_id || !are_claims_current(state, &token.claims) ||
+        !token_is_signed_by(
+            &token,
+            ms_auth_find_id(state, MS_AUTH_ADD_TOKEN_KEY, token.claims.key_id)->value.name.data)) {
+        return invalid;
+    }
+    secret_cache_add(&auth->tokens, text.data, text.len_bytes, &token.claims);
+    return (struct identity){.user = token.claims.user};
+}
+
+static struct identity identify_certificate(const struct ms_auth *state,
+                                            const struct http_exchange *exchange)
+{
+    struct request_text name = {0};
+    const struct ms_auth_row *user;
+
+    if (state->count > 0) {
+        name = http_client_name(exchange);
+    }
+    if (name.len_bytes == 0) {
+        return (struct identity){.code = MS_RESULT_NO_CREDENTIALS};
+    }
+    user = ms_auth_find(state, MS_AUTH_ADD_USER,
+                        (struct ms_auth_bytes){(const uint8_t *)name.data, name.len_bytes});
+    if (user == NULL) {
+        return (struct identity){.code = MS_RESULT_PERMISSION_DENIED};
+    }
+    return (struct identity){.user = (uint32_t)user->node.id};
+}
+
+static struct password_attempt attempt_of(struct http_exchange *exchange,
+                                          const struct credentials *credentials)
+{
+    return (struct password_attempt){.name = credentials->name,
+                                     .password = credentials->password,
+                                     .address = http_client_address(exchange)};
+}
+
+/* Accepts a password only if it is cached. */
+static struct identity identify_password(const struct auth *auth, const struct ms_auth *state,
+                                         const struct password_attempt *attempt)
+{
+    const struct ms_auth_row *user = ms_auth_find(state, MS_AUTH_ADD_USER, attempt->name);
+
+    if (state->is_enabled && user != NULL &&
+        passwords_is_cached(auth->passwords, attempt, (uint32_t)user->node.id)) {
+        return (struct identity){.user = (uint32_t)user->node.id};
+    }
+    return (struct identity){.code = MS_RESULT_WRONG_PASSWORD,
+                             .suggests_newer_state = user != NULL};
+}
+
+/* `previous` is the user that was identified earlier for the same request or stream, or 0. */
+static struct identity identify(struct auth *auth, struct http_exchange *exchange,
+                                uint32_t previous, struct credentials *credentials)
+{
+    const struct ms_auth *state = store_auth(auth->options.store);
+    struct password_attempt attempt;
+
+    if (previous != MS_USER_ANONYMOUS &&
+        ms_auth_find_id(state, MS_AUTH_ADD_USER, previous) != NULL) {
+        return (struct identity){.user = previous};
+    }
+    credentials_parse(http_credentials(exchange), credentials);
+    switch (credentials->kind) {
+    case CREDENTIALS_NONE:
+        return identify_certificate(state, exchange);
+    case CREDENTIALS_TOKEN:
+        return identify_token(auth, state, credentials->token);
+    case CREDENTIALS_PASSWORD:
+        attempt = attempt_of(exchange, credentials);
+        return identify_password(auth, state, &attempt);
+    case CREDENTIALS_MALFORMED:
+        break;
+    }
+    return (struct identity){.code = MS_RESULT_WRONG_PASSWORD};
+}
+
+bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
+                    const struct ms_auth_request *request, uint32_t *user)
+{
+    const struct ms_auth *state = store_auth(auth->options.store);
+    struct credentials credentials;
+    struct store_result denial;
+    struct identity identity;
+
+    if (state == NULL) {
+        return false;
+    }
+    identity = identify(auth, exchange, *user, &credentials);
+    *user = identity.user;
+    if (!state->is_enabled) {
+        return !identity.suggests_newer_state;
+    }
+    return identity.code == MS_RESULT_OK &&
+           store_authorize(auth->options.store, identity.user, request, &denial);
+}
+
+/* ---- steps shared by all calls ---- */
+
+static void fail_with_status(const struct auth_call *call, enum store_status status)
+{
+    call->done(call->ctx, &(struct store_result){.status = status});
+}
+
+static void reject(const struct auth_call *call, enum ms_result_code code)
+{
+    if (code != MS_RESULT_PERMISSION_DENIED && code != MS_RESULT_AUTH_DISABLED) {
+        ms_metrics_add(call->auth->options.metrics, MS_METRIC_AUTH_FAILURES, 1);
+    }
+    call->done(call->ctx, &(struct store_result){.status = STORE_OK, .code = code});
+}
+
+static void succeed(const struct auth_call *call, const char *text)
+{
+    call->done(call->ctx, &(struct store_result){.status = STORE_OK,
+                                                 .body = (const uint8_t *)text,
+                                                 .body_bytes = strlen(text)});
+}
+
+static void on_synced(void *ctx, const struct store_result *result)
+{
+    struct auth_call *call = ctx;
+
+    call->pending = NULL;
+    call->has_synced = true;
+    if (store_auth(call->auth->options.store) == NULL) {
+        fail_with_status(call, STORE_CLOSED);
+    } else if (result->status != STORE_OK && call->is_linearizable) {
+        call->done(call->ctx, result);
+    } else {
+        call->resume(call);
+    }
+}
+
+/*
+ * Brings the auth state up to date, and then calls `resume`. Without a leader, only waits until the
+ * local state is available, so that operators can still log in to a cluster that has lost its
+ * quorum.
+ */
+static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *call))
+{
+    struct ms_raft_status status;
+
+    read_status(call->auth, &status);
+    call->resume = resume;
+    call->barrier = (struct store_read_request){
+        .call = {.done = on_synced, .ctx = call, .deadline = call->deadline},
+        .serializable = status.leader == 0 && !call->is_linearizable};
+    call->pending = &call->barrier.call;
+    store_read(call->auth->options.store, &call->barrier);
+}
+
+static void on_password_done(struct password_job *job, int rc)
+{
+    struct auth_call *call = MS_CONTAINER_OF(job, struct auth_call, job);
+
+    ms_queue_remove(&call->waiting);
+    if (rc == MS_ENOMEM) {
+        fail_with_status(call, STORE_BUSY);
+        return;
+    }
+    call->has_failed_password = rc != MS_OK;
+    call->user = rc == MS_OK ? job->user : MS_USER_ANONYMOUS;
+    call->resume(call);
+}
+
+/* Verifies call->job.attempt, sets call->user if the password is correct, and calls `resume`. */
+static void verify_password(struct auth_call *call, const struct ms_auth_row *user,
+                            void (*resume)(struct auth_call *call))
+{
+    call->resume = resume;
+    call->job.done = on_password_done;
+    if (passwords_verify(call->auth->passwords, &call->job, user) == MS_OK) {
+        ms_queue_append(&call->auth->waiting, &call->waiting);
+    } else {
+        fail_with_status(call, STORE_BUSY);
+    }
+}
+
+/* ---- admitting a request ---- */
+
+/* Starts to verify HTTP Basic credentials, unless that has failed for the user's current password.
+ */
+static bool try_password(struct auth_call *call, const struct ms_auth *state,
+                         void (*resume)(struct auth_call *call))
+{
+    const struct ms_auth_row *user;
+
+    if (call->credentials.kind != CREDENTIALS_PASSWORD) {
+        return false;
+    }
+    user = ms_auth_find(state, MS_AUTH_ADD_USER, call->credentials.name);
+    if (call->has_failed_password && (user == NULL || user->node.id == call->job.user)) {
+        return false;
+    }
+    call->job.attempt = attempt_of(call->exchange, &call->credentials);
+    verify_password(call, user, resume);
+    return true;
+}
+
+static void admit(struct auth_call *call)
+{
+    struct store *store = call->auth->options.store;
+    const struct ms_auth *state = store_auth(store);
+    struct store_result denial;
+    struct identity identity;
+
+    if (!call->has_synced && (state == NULL || call->is_linearizable)) {
+        sync_state(call, admit);
+        return;
+    }
+    identity = identify(call->auth, call->exchange, call->user, &call->credentials);
+    call->user = identity.user;
+    if (state->is_enabled && identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
+        return;
+    }
+    if (store_authorize(store, identity.user, &call->request, &denial) &&
+        (call->has_synced || !identity.suggests_newer_state)) {
+        succeed(call, "");
+    } else if (!call->has_synced) {
+        sync_state(call, admit);
+    } else if (identity.code != MS_RESULT_OK) {
+        reject(call, identity.code);
+    } else {
+        call->done(call->ctx, &denial);
+    }
+}
+
+void auth_admit(struct auth *auth, struct auth_call *call)
+{
+    call->auth = auth;
+    admit(call);
+}
+
+/* ---- logging in ---- */
+
+static void issue_token(struct auth_call *call);
+
+static void on_key_added(void *ctx, const struct store_result *result)
+{
+    struct auth_call *call = ctx;
+
+    call->pending = NULL;
+    if (result->status != STORE_OK || result->code != MS_RESULT_OK) {
+        call->done(call->ctx, result);
+    } else {
+        issue_token(call);
+    }
+}
+
+/* Adds this process's public key to the auth state, and then issues the token. */
+static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
+{
+    ms_auth_change_encode(
+        &(struct ms_auth_change){.action = MS_AUTH_ADD_TOKEN_KEY, .name = public_key},
+        call->change);
+    call->proposal = (struct store_proposal){
+        .call = {.done = on_key_added, .ctx = call, .deadline = call->deadline},
+        .command = {.kind = MS_COMMAND_AUTH,
+                    .user = MS_USER_SYSTEM,
+                    .body = call->change,
+                    .body_bytes = sizeof(call->change)}};
+    call->pending = &call->proposal.call;
+    store_propose(call->auth->options.store, &call->proposal);
+}
+
+static void issue_token(struct auth_call *call)
+{
+    const struct auth *auth = call->auth;
+    const struct ms_auth_bytes public_key = {auth->public_key, sizeof(auth->public_key)};
+    const struct ms_auth_row *key =
+        ms_auth_find(store_auth(auth->options.store), MS_AUTH_ADD_TOKEN_KEY, public_key);
+    struct ms_raft_status status;
+    char text[TOKEN_TEXT_BYTES];
+
+    read_status(auth, &status);
+    if (call->user == MS_USER_ANONYMOUS) {
+        reject(call, MS_RESULT_WRONG_PASSWORD);
+    } else if (key == NULL) {
+        add_key(call, public_key);
+    } else if (status.cluster_id == 0) {
+        fail_with_status(call, STORE_CLOSED);
+    } else {
+        token_sign(
+            &(struct token_claims){.cluster_id = status.cluster_id,
+                                   .key_id = (uint32_t)key->node.id,
+                                   .user = call->user,
+                                   .expires_ms = ms_clock_wall_ms() + auth->options.token_ttl_ms},
+            auth->secret_key, text);
+        succeed(call, text);
+    }
+}
+
+static void check_login(struct auth_call *call)
+{
+    const struct ms_auth *state = store_auth(call->auth->options.store);
+    const struct password_attempt *attempt = &call->job.attempt;
+
+    if (!state->is_enabled) {
+        reject(call, MS_RESULT_AUTH_DISABLED);
+    } else if (attempt->name.len_bytes == 0 || attempt->name.len_bytes > MS_AUTH_NAME_BYTES_MAX ||
+               attempt->password.len_bytes > MS_PASSWORD_BYTES_MAX) {
+        reject(call, MS_RESULT_WRONG_PASSWORD);
+    } else {
+        verify_password(call, ms_auth_find(state, MS_AUTH_ADD_USER, attempt->name), issue_token);
+    }
+}
+
+void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes name,
+                struct ms_auth_bytes password)
+{
+    call->auth = auth;
+    call->job.attempt = (struct password_attempt){
+        .name = name, .password = password, .address = http_client_address(call->exchange)};
+    sync_state(call, check_login);
+}
+
+/* ---- hashing a new password ---- */
+
+static void return_hash(struct auth_call *call)
+{
+    succeed(call, call->job.hash);
+}
+
+void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password)
+{
+    call->auth = auth;
+    call->resume = return_hash;
+    call->job = (struct password_job){.done = on_password_done, .attempt.password = password};
+    ms_queue_append(&auth->waiting, &call->waiting);
+    passwords_hash(auth->passwords, &call->job);
+}
+
+/* ---- lifecycle and event loop ---- */
+
+void auth_cancel(struct auth_call *call)
+{
+    if (call->pending != NULL) {
+        store_cancel(call->pending);
+        call->pending = NULL;
+    } else if (ms_queue_is_linked(&call->waiting)) {
+        ms_queue_remove(&call->waiting);
+        passwords_cancel(call->auth->passwords, &call->job);
+    }
+}
+
+/* Fails the calls that have waited for the password thread until their deadline. */
+static void expire(struct auth *auth, struct ms_instant now)
+{
+    struct ms_queue unvisited;
+    struct auth_call *call;
+
+    ms_queue_init(&unvisited);
+    ms_queue_append_all(&unvisited, &auth->waiting);
+    while ((call = MS_QUEUE_FIRST(&unvisited, struct auth_call, waiting)) != NULL) {
+        ms_queue_remove(&call->waiting);
+        ms_queue_append(&auth->waiting, &call->waiting);
+        if (call->deadline.ns <= now.ns) {
+            auth_cancel(call);
+            fail_with_status(call, STORE_BUSY);
+        }
+    }
+}
+
+void auth_pump(struct auth *auth, struct ms_instant now)
+{
+    if (!ms_queue_is_empty(&auth->waiting) && auth->expire_at.ns <= now.ns) {
+        auth->expire_at = ms_clock_add_ms(now, EXPIRE_INTERVAL_MS);
+        expire(auth, now);
+    }
+    passwords_pump(auth->passwords, now);
+}
+
+int auth_next_due_ms(const struct auth *auth, struct ms_instant now)
+{
+    const int due_ms = passwords_next_due_ms(auth->passwords, now);
+
+    return !ms_queue_is_empty(&auth->waiting) && (due_ms < 0 || due_ms > EXPIRE_INTERVAL_MS)
+               ? EXPIRE_INTERVAL_MS
+               : due_ms;
+}
+
+int auth_create(const struct auth_options *options, struct auth **out, struct ms_err *err)
+{
+    struct auth *auth = sodium_init() >= 0 ? calloc(1, sizeof(*auth)) : NULL;
+    int rc;
+
+    if (auth == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while setting up authentication");
+    }
+    rc = passwords_create(options->http, &auth->passwords, err);
+    if (rc != MS_OK) {
+        free(auth);
+        return rc;
+    }
+    auth->options = *options;
+    ms_queue_init(&auth->waiting);
+    secret_cache_init(&auth->tokens);
+    (void)crypto_sign_keypair(auth->public_key, auth->secret_key); /* cannot fail */
+    *out = auth;
+    return MS_OK;
+}
+
+void auth_destroy(struct auth *auth)
+{
+    if (auth != NULL) {
+        passwords_destroy(auth->passwords);
+        sodium_memzero(auth->secret_key, sizeof(auth->secret_key));
+        free(auth);
+    }
+}

@@ -1,0 +1,109 @@
+/*
+ * Authentication: determines which user sent a request. Every API front end passes each request
+ * through auth_admit_now() or auth_admit() before it does anything else.
+ *
+ * The user is taken from a token or from HTTP Basic credentials. Without either, it is the common
+ * name of the client certificate. While authentication is disabled, no request is rejected.
+ *
+ * This member's copy of the users and roles can lag behind the cluster. Before a request is
+ * rejected, the copy is therefore brought up to date, if a leader is available, and the request is
+ * checked again. A user that was just added through another member is thus accepted.
+ */
+#ifndef METASTORE_APID_AUTH_AUTH_H
+#define METASTORE_APID_AUTH_AUTH_H
+
+#include "apid/auth/credentials.h"
+#include "apid/auth/passwords.h"
+#include "apid/http/http.h"
+#include "apid/store/store.h"
+
+struct auth;
+
+struct auth_options {
+    struct store *store;
+    struct http_server *http;
+    struct ms_metrics *metrics;
+    const struct ms_status_page *status_page;
+    uint64_t token_ttl_ms;
+};
+
+/*
+ * An asynchronous call of this module. The caller allocates it, sets the public fields and zeroes
+ * the rest. It stays in place until `done` is called or the call is canceled.
+ */
+struct auth_call {
+    /*
+     * Called once, possibly before the call's function returns. The call has succeeded if the
+     * status is STORE_OK and the code is MS_RESULT_OK.
+     */
+    store_done *done;
+    void *ctx;
+    struct ms_instant deadline;
+    struct http_exchange *exchange;
+    struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
+    /* If true, auth_admit() first waits for all committed changes, and fails without a quorum. */
+    bool is_linearizable;
+    uint32_t user; /* as for auth_admit_now(); also set if the user lacks a permission */
+    /* The remaining fields are private. */
+    struct auth *auth;
+    void (*resume)(struct auth_call *call); /* the step that follows the pending store call */
+    bool has_synced;
+    bool has_failed_password; /* true if `job` has found the password to be wrong */
+    struct store_call *pending;
+    struct ms_queue_node waiting; /* linked while `job` is pending */
+    struct password_job job;
+    struct credentials credentials;
+    uint8_t change[MS_AUTH_CHANGE_HEADER_BYTES + MS_AUTH_PUBLIC_KEY_BYTES];
+    union {
+        struct store_read_request barrier;
+        struct store_proposal proposal;
+    };
+};
+
+/* Creates the module and its key for signing tokens. `options` is copied. Returns MS_ENOMEM. */
+int auth_create(const struct auth_options *options, struct auth **out, struct ms_err *err);
+
+/* Frees the module. Pending calls never complete. Accepts NULL. */
+void auth_destroy(struct auth *auth);
+
+/*
+ * Returns true if the request's user is known at once and is permitted to perform `request`. After
+ * false, the caller must call auth_admit() to learn the outcome.
+ *
+ * *user is set to the user's ID. On entry, it is 0 or the ID from an earlier message of the same
+ * stream. That ID is kept while it is valid, so a stream outlives the expiry of its token.
+ */
+bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
+                    const struct ms_auth_request *request, uint32_t *user);
+
+/*
+ * Like auth_admit_now(), but waits if necessary. A rejection has one of the codes
+ * MS_RESULT_NO_CREDENTIALS, MS_RESULT_INVALID_TOKEN, MS_RESULT_WRONG_PASSWORD and
+ * MS_RESULT_PERMISSION_DENIED.
+ */
+void auth_admit(struct auth *auth, struct auth_call *call);
+
+/*
+ * Verifies a password and issues a token, which is the body of the result. The name and the
+ * password are borrowed until the call ends. Fails with MS_RESULT_WRONG_PASSWORD or
+ * MS_RESULT_AUTH_DISABLED.
+ */
+void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes name,
+                struct ms_auth_bytes password);
+
+/*
+ * Hashes a password of at most MS_PASSWORD_BYTES_MAX, which is borrowed until the call ends. The
+ * body of the result is the hash, which is stored in `call`.
+ */
+void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password);
+
+/* Cancels a call without running its callback. Does nothing if the call is not pending. */
+void auth_cancel(struct auth_call *call);
+
+/* Continues the calls that wait for a password hash. Call it once per event loop iteration. */
+void auth_pump(struct auth *auth, struct ms_instant now);
+
+/* Returns the milliseconds until auth_pump() has work to do, or -1 if it has none. */
+int auth_next_due_ms(const struct auth *auth, struct ms_instant now);
+
+#endif

@@ -1,0 +1,467 @@
+#include "apid/auth/passwords.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "apid/auth/secret_cache.h"
+#include "common/le.h"
+#include "common/log.h"
+#include "common/work_thread.h"
+
+/* The login queues of one client address. */
+struct origin {
+    struct ms_id_node node; /* node.id is the hash of the address */
+    size_t queue_count;
+    uint64_t failures;
+};
+
+/* The login attempts for one user from one address. */
+struct login_queue {
+    struct ms_id_node node; /* node.id is the hash of the user name and the address */
+    struct origin *origin;
+    struct ms_queue jobs;
+    struct ms_queue_node link; /* in passwords->active or passwords->idle */
+    bool is_active;
+    uint64_t failures;
+    struct ms_instant ready_at;  /* end of the current delay */
+    struct ms_instant forget_at; /* valid while the queue is idle */
+};
+
+/* The input and output of the thread. It is a copy, because the job can be canceled at any time. */
+struct task {
+    bool is_verification;
+    uint32_t user;
+    uint8_t password[MS_PASSWORD_BYTES_MAX];
+    size_t password_bytes;
+    char hash[MS_PASSWORD_HASH_BYTES];
+    int rc;
+};
+
+struct passwords {
+    struct http_server *loop;
+    struct ms_work_thread thread;
+    struct http_watch *watch; /* NULL until the thread has been created */
+    struct task task;
+    struct password_job *running; /* the job of `task`, or NULL if it was canceled */
+    struct login_queue *running_queue;
+
+    struct ms_hash_table queues;
+    struct ms_hash_table origins;
+    struct ms_queue active; /* the queues that have had jobs since the last passwords_pump() */
+    struct ms_queue idle;   /* all other queues, ordered by forget_at */
+    struct ms_queue hash_jobs;
+    uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
+    struct secret_cache verified;
+};
+
+/* ---- the cache of correct passwords ---- */
+
+/* The key of a cache entry. It includes the user ID, which changes with the password. */
+struct cache_key {
+    size_t len_bytes;
+    uint8_t data[sizeof(uint32_t) + MS_PASSWORD_BYTES_MAX];
+};
+
+static void make_cache_key(uint32_t user, struct ms_auth_bytes password, struct cache_key *out)
+{
+    ms_le_put_u32(out->data, user);
+    if (password.len_bytes > 0) {
+        memcpy(out->data + sizeof(user), password.data, password.len_bytes);
+    }
+    out->len_bytes = sizeof(user) + password.len_bytes;
+}
+
+static bool is_verified(const struct passwords *passwords, uint32_t user,
+                        struct ms_auth_bytes password)
+{
+    struct cache_key key;
+
+    make_cache_key(user, password, &key);
+    return secret_cache_find(&passwords->verified, key.data, key.len_bytes) != NULL;
+}
+
+/* ---- login queues ---- */
+
+static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
+{
+    const uint64_t parts[] = {
+        ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes),
+        ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address))};
+
+    return ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
+}
+
+static struct login_queue *find_queue(const struct passwords *passwords,
+                                      const struct password_attempt *attempt)
+{
+    struct ms_id_node *node =
+        passwords->queues.count > 0
+            ? ms_hash_table_find_id(&passwords->queues, queue_id(passwords, attempt))
+            : NULL;
+
+    return node != NULL ? MS_CONTAINER_OF(node, struct login_queue, node) : NULL;
+}
+
+static void destroy_queue(struct passwords *passwords, struct login_queue *queue)
+{
+    struct origin *origin = queue->origin;
+
+    origin->failures -= queue->failures;
+    if (--origin->queue_count == 0) {
+        ms_hash_table_remove(&passwords->origins, &origin->node.link);
+        free(origin);
+    }
+    ms_hash_table_remove(&passwords->queues, &queue->node.link);
+    ms_queue_remove(&queue->link);
+    free(queue);
+}
+
+static struct origin *find_origin(const struct passwords *passwords, uint64_t id)
+{
+    struct ms_id_node *node = ms_hash_table_find_id(&passwords->origins, id);
+
+    return node != NULL ? MS_CONTAINER_OF(node, struct origin, node) : NULL;
+}
+
+/*
+ * Makes space for a new queue of an address, by removing the oldest idle queue if a limit has been
+ * reached. `origin` is NULL if the address has no queues. Returns false if there is no space.
+ */
+static bool make_space(struct passwords *passwords, const struct origin *origin)
+{
+    const bool is_origin_full =
+        origin != NULL && origin->queue_count == PASSWORDS_ADDRESS_QUEUES_MAX;
+
+    if (!is_origin_full && passwords->queues.count < PASSWORDS_QUEUES_MAX) {
+        return true;
+    }
+    MS_QUEUE_FOR_EACH(queue, &passwords->idle, struct login_queue, link) {
+        if (!is_origin_full || queue->origin == origin) {
+            destroy_queue(passwords, queue);
+            return true;
+        }
+    }
+    return false;
+}
+
+static int create_queue(struct passwords *passwords, const struct password_attempt *attempt,
+                        struct login_queue **out)
+{
+    const uint64_t origin_id =
+        ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address));
+    struct login_queue *queue;
+    struct origin *origin;
+
+    if (!make_space(passwords, find_origin(passwords, origin_id))) {
+        return MS_EFULL;
+    }
+    queue = calloc(1, sizeof(*queue));
+    origin = find_origin(passwords, origin_id);
+    if (queue != NULL && origin == NULL) {
+        origin = calloc(1, sizeof(*origin));
+    }
+    if (queue == NULL || origin == NULL) {
+        free(queue);
+        return MS_ENOMEM;
+    }
+    /* Adding cannot fail, because passwords_create() has reserved space in both tables. */
+    if (origin->queue_count++ == 0) {
+        origin->node.id = origin_id;
+        (void)ms_hash_table_add(&passwords->origins, &origin->node.link);
+    }
+    queue->node.id = queue_id(passwords, attempt);
+    queue->origin = origin;
+    ms_queue_init(&queue->jobs);
+    ms_queue_append(&passwords->idle, &queue->link);
+    (void)ms_hash_table_add(&passwords->queues, &queue->node.link);
+    *out = queue;
+    return MS_OK;
+}
+
+static void count_failure(struct login_queue *queue)
+{
+    uint64_t delay_ms = PASSWORDS_DELAY_MIN_MS;
+
+    queue->origin->failures++;
+    if (++queue->failures <= PASSWORDS_FREE_FAILURES) {
+        return;
+    }
+    for (uint64_t n = PASSWORDS_FREE_FAILURES + 1;
+         n < queue->failures && delay_ms < PASSWORDS_DELAY_MAX_MS; n++) {
+        delay_ms *= 2;
+    }
+    queue->ready_at = ms_clock_add_ms(ms_clock_now(), delay_ms);
+}
+
+/* ---- the thread ---- */
+
+static void run_task(void *ctx)
+{
+    struct task *task = ctx;
+    const struct ms_auth_bytes password = {task->password, task->password_bytes};
+
+    task->rc = task->is_verification ? ms_password_verify(task->hash, password)
+                                     : ms_password_hash(password, task->hash);
+}
+
+static void complete(struct password_job *job, int rc)
+{
+    ms_queue_remove(&job->node);
+    job->done(job, rc);
+}
+
+static void on_task_done(void *ctx)
+{
+    struct passwords *passwords = ctx;
+    struct password_job *job = passwords->running;
+    struct task *task = &passwords->task;
+
+    if (!ms_work_thread_collect(&passwords->thread)) {
+        return;
+    }
+    if (task->is_verification && task->rc == MS_OK) {
+        struct cache_key key;
+
+        make_cache_key(task->user, (struct ms_auth_bytes){task->password, task->password_bytes},
+                       &key);
+        secret_cache_add(&passwords->verified, key.data, key.len_bytes,
+                         &(struct token_claims){.user = task->user});
+    } else if (task->rc == MS_EPERM) {
+        count_failure(passwords->running_queue);
+    }
+    sodium_memzero(task->password, task->password_bytes);
+    passwords->running = NULL;
+    passwords->running_queue = NULL;
+    passwords->due_ns = 0;
+    if (job != NULL) {
+        memcpy(job->hash, task->hash, sizeof(job->hash));
+        complete(job, task->rc);
+    }
+}
+
+static bool create_thread(struct passwords *passwords)
+{
+    struct ms_err err;
+
+    if (ms_work_thread_init(&passwords->thread, run_task, &passwords->task, &err) == MS_OK) {
+        passwords->watch = http_watch_create(passwords->loop, passwords->thread.done_fd,
+                                             on_task_done, passwords, &err);
+    }
+    if (passwords->watch == NULL) {
+        ms_log_err(MS_LOG_ERROR, "cannot start the thread that hashes passwords", &err);
+        ms_work_thread_fini(&passwords->thread);
+        passwords->thread = (struct ms_work_thread){0};
+    }
+    return passwords->watch != NULL;
+}
+
+static void start(struct passwords *passwords, struct password_job *job)
+{
+    const struct ms_auth_bytes password = job->attempt.password;
+    struct task *task = &passwords->task;
+
+    if (passwords->watch == NULL && !create_thread(passwords)) {
+        passwords->due_ns = 0;
+        complete(job, MS_ENOMEM);
+        return;
+    }
+    task->is_verification = job->queue != NULL;
+    task->user = job->user;
+    task->password_bytes = password.len_bytes;
+    if (password.len_bytes > 0) {
+        memcpy(task->password, password.data, password.len_bytes);
+    }
+    memcpy(task->hash, job->hash, sizeof(task->hash));
+    passwords->running = job;
+    passwords->running_queue = job->queue;
+    ms_work_thread_start(&passwords->thread);
+}
+
+/* ---- scheduling ---- */
+
+static struct password_job *first_job(const struct ms_queue *jobs)
+{
+    return MS_QUEUE_FIRST(jobs, struct password_job, node);
+}
+
+/* Completes the leading jobs whose passwords are cached. Makes an empty queue idle. */
+static void advance(struct passwords *passwords, struct login_queue *queue, struct ms_instant now)
+{
+    struct password_job *job;
+
+    while ((job = first_job(&queue->jobs)) != NULL && queue->ready_at.ns <= now.ns &&
+           is_verified(passwords, job->user, job->attempt.password)) {
+        complete(job, MS_OK);
+    }
+    if (job != NULL && queue->ready_at.ns > now.ns) {
+        passwords->due_ns = MIN(passwords->due_ns, queue->ready_at.ns);
+    } else if (job == NULL && queue->failures == 0) {
+        destroy_queue(passwords, queue);
+    } else if (job == NULL) {
+        queue->is_active = false;
+        queue->forget_at = ms_clock_add_ms(now, PASSWORDS_FORGET_MS);
+        ms_queue_remove(&queue->link);
+        ms_queue_append(&passwords->idle, &queue->link);
+    }
+}
+
+/* Returns the job that the thread should run next, or NULL. */
+static struct password_job *choose(struct passwords *passwords, struct ms_instant now)
+{
+    struct login_queue *best = NULL;
+
+    if (!ms_queue_is_empty(&passwords->hash_jobs)) {
+        return first_job(&passwords->hash_jobs);
+    }
+    MS_QUEUE_FOR_EACH(queue, &passwords->active, struct login_queue, link) {
+        if (!ms_queue_is_empty(&queue->jobs) && queue->ready_at.ns <= now.ns &&
+            (best == NULL || queue->origin->failures < best->origin->failures)) {
+            best = queue;
+        }
+    }
+    if (best == NULL) {
+        return NULL;
+    }
+    ms_queue_remove(&best->link);
+    ms_queue_append(&passwords->active, &best->link);
+    return first_job(&best->jobs);
+}
+
+void passwords_pump(struct passwords *passwords, struct ms_instant now)
+{
+    struct login_queue *queue;
+    struct ms_queue_node *node;
+    struct password_job *job;
+
+    while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL &&
+           queue->forget_at.ns <= now.ns) {
+        destroy_queue(passwords, queue);
+    }
+    if (now.ns < passwords->due_ns) {
+        return;
+    }
+    passwords->due_ns = UINT64_MAX;
+    /* The callbacks of the jobs can add active queues, but they cannot remove any. */
+    for (node = ms_queue_first(&passwords->active); node != NULL;) {
+        queue = MS_CONTAINER_OF(node, struct login_queue, link);
+        node = ms_queue_next(&passwords->active, node);
+        if (queue != passwords->running_queue) {
+            advance(passwords, queue, now);
+        }
+    }
+    if (!passwords->thread.busy && (job = choose(passwords, now)) != NULL) {
+        start(passwords, job);
+    }
+}
+
+int passwords_next_due_ms(const struct passwords *passwords, struct ms_instant now)
+{
+    if (passwords->due_ns == UINT64_MAX) {
+        return -1;
+    }
+    return passwords->due_ns <= now.ns
+               ? 0
+               : (int)ms_clock_elapsed_ms(now, (struct ms_instant){passwords->due_ns}) + 1;
+}
+
+/* ---- jobs ---- */
+
+bool passwords_is_cached(const struct passwords *passwords, const struct password_attempt *attempt,
+                         uint32_t user)
+{
+    const struct login_queue *queue = find_queue(passwords, attempt);
+
+    return (queue == NULL || (!queue->is_active && queue->ready_at.ns <= ms_clock_now().ns)) &&
+           is_verified(passwords, user, attempt->password);
+}
+
+int passwords_verify(struct passwords *passwords, struct password_job *job,
+                     const struct ms_auth_row *user)
+{
+    struct login_queue *queue = find_queue(passwords, &job->attempt);
+    const int rc = queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, &queue);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    job->queue = queue;
+    job->user = MS_USER_ANONYMOUS;
+    memset(job->hash, 0, sizeof(job->hash));
+    if (user != NULL) {
+        job->user = (uint32_t)user->node.id;
+        memcpy(job->hash, user->value.argument.data, user->value.argument.len_bytes);
+    }
+    ms_queue_append(&queue->jobs, &job->node);
+    if (!queue->is_active) {
+        queue->is_active = true;
+        ms_queue_remove(&queue->link);
+        ms_queue_append(&passwords->active, &queue->link);
+    }
+    passwords->due_ns = 0;
+    return MS_OK;
+}
+
+void passwords_hash(struct passwords *passwords, struct password_job *job)
+{
+    job->queue = NULL;
+    ms_queue_append(&passwords->hash_jobs, &job->node);
+    passwords->due_ns = 0;
+}
+
+void passwords_cancel(struct passwords *passwords, struct password_job *job)
+{
+    struct login_queue *queue = job->queue;
+
+    if (job == passwords->running) {
+        passwords->running = NULL;
+    } else if (queue != NULL && job == first_job(&queue->jobs) &&
+               queue->ready_at.ns <= ms_clock_now().ns) {
+        /* The client may have concluded from the wait that its password is not the cached one. */
+        count_failure(queue);
+    }
+    ms_queue_remove(&job->node);
+    passwords->due_ns = 0;
+}
+
+/* ---- lifecycle ---- */
+
+int passwords_create(struct http_server *loop, struct passwords **out, struct ms_err *err)
+{
+    struct passwords *passwords = calloc(1, sizeof(*passwords));
+
+    if (passwords != NULL) {
+        passwords->loop = loop;
+        passwords->due_ns = UINT64_MAX;
+        ms_hash_table_init(&passwords->queues, ms_hash_of_id);
+        ms_hash_table_init(&passwords->origins, ms_hash_of_id);
+        ms_queue_init(&passwords->active);
+        ms_queue_init(&passwords->idle);
+        ms_queue_init(&passwords->hash_jobs);
+        secret_cache_init(&passwords->verified);
+    }
+    if (passwords == NULL || ms_hash_table_reserve(&passwords->queues, 1) != MS_OK ||
+        ms_hash_table_reserve(&passwords->origins, 1) != MS_OK) {
+        passwords_destroy(passwords);
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while creating the login queues");
+    }
+    *out = passwords;
+    return MS_OK;
+}
+
+void passwords_destroy(struct passwords *passwords)
+{
+    struct login_queue *queue;
+
+    if (passwords == NULL) {
+        return;
+    }
+    http_watch_destroy(passwords->watch);
+    ms_work_thread_fini(&passwords->thread);
+    ms_queue_append_all(&passwords->idle, &passwords->active);
+    while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL) {
+        destroy_queue(passwords, queue);
+    }
+    ms_hash_table_fini(&passwords->queues);
+    ms_hash_table_fini(&passwords->origins);
+    free(passwords);
+}

@@ -1,0 +1,88 @@
+/*
+ * Verifies and hashes passwords on one background thread, and slows down password guessing.
+ *
+ * Login attempts for the same user from the same address form a queue and are verified one at a
+ * time. After a few failures, each further failure delays that queue. Other users and addresses
+ * have their own queues, so an attacker cannot lock them out. When several queues are ready, the
+ * address with the fewest recent failures goes first.
+ *
+ * A correct password is cached. An attempt may use the cache only at the front of a queue that is
+ * not delayed. Otherwise the cache would let an attacker test passwords without any delay.
+ */
+#ifndef METASTORE_APID_AUTH_PASSWORDS_H
+#define METASTORE_APID_AUTH_PASSWORDS_H
+
+#include "apid/http/http.h"
+#include "common/auth/password.h"
+#include "common/auth/state.h"
+#include "common/clock.h"
+#include "common/queue.h"
+
+/* Limits on the number of queues, in total and for one address. */
+#define PASSWORDS_QUEUES_MAX         4096
+#define PASSWORDS_ADDRESS_QUEUES_MAX 256
+
+/* The first failure after these causes the minimum delay, and each further one doubles the delay.
+ */
+#define PASSWORDS_FREE_FAILURES 3
+#define PASSWORDS_DELAY_MIN_MS  125
+#define PASSWORDS_DELAY_MAX_MS  1000
+
+/* Failures are forgotten when a queue has been empty for this long. */
+#define PASSWORDS_FORGET_MS 60000
+
+struct passwords;
+struct login_queue;
+
+/* Identifies a login attempt. The bytes are borrowed. */
+struct password_attempt {
+    struct ms_auth_bytes name;
+    struct ms_auth_bytes password; /* at most MS_PASSWORD_BYTES_MAX */
+    struct http_address address;
+};
+
+/* The caller allocates a job, and keeps it in place until it has completed or been canceled. */
+struct password_job {
+    /* Receives MS_OK, MS_EPERM for a wrong password, or MS_ENOMEM. */
+    void (*done)(struct password_job *job, int rc);
+    struct password_attempt attempt;
+    uint32_t user; /* ID of the user whose password was verified, or 0 if there is no such user */
+    char hash[MS_PASSWORD_HASH_BYTES]; /* that user's hash, or the result of passwords_hash() */
+    /* The remaining fields are private. */
+    struct ms_queue_node node;
+    struct login_queue *queue; /* NULL for passwords_hash() */
+};
+
+/* Creates the object. Its thread starts on first use. Returns MS_ENOMEM on failure. */
+int passwords_create(struct http_server *loop, struct passwords **out, struct ms_err *err);
+
+/* Stops the thread and frees the object. Pending jobs never complete. Accepts NULL. */
+void passwords_destroy(struct passwords *passwords);
+
+/*
+ * Returns true if the attempt can be accepted at once, because its password is cached for the user
+ * with this ID. After false, the caller must pass the attempt to passwords_verify().
+ */
+bool passwords_is_cached(const struct passwords *passwords, const struct password_attempt *attempt,
+                         uint32_t user);
+
+/*
+ * Queues the verification of job->attempt against the hash of `user`, which is NULL if no such user
+ * exists. Returns MS_EFULL or MS_ENOMEM if the job was not queued.
+ */
+int passwords_verify(struct passwords *passwords, struct password_job *job,
+                     const struct ms_auth_row *user);
+
+/* Queues the hashing of job->attempt.password. Such jobs run before all verifications. */
+void passwords_hash(struct passwords *passwords, struct password_job *job);
+
+/* Cancels a pending job. A canceled verification can count as a failure. */
+void passwords_cancel(struct passwords *passwords, struct password_job *job);
+
+/* Starts and completes the jobs that are ready. Call it once per event loop iteration. */
+void passwords_pump(struct passwords *passwords, struct ms_instant now);
+
+/* Returns the milliseconds until passwords_pump() has work to do, or -1 if it has none. */
+int passwords_next_due_ms(const struct passwords *passwords, struct ms_instant now);
+
+#endif

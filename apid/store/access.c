@@ -1,0 +1,112 @@
+/*
+ * Keeps apid's copy of the auth state, and authorizes reads with it.
+ *
+ * A read is authorized just before its result is delivered. The copy is then at least as new as the
+ * data that was read, so a read never reveals a value that was written after a revocation:
+ *
+ *   - storaged sends AUTH_STATE before any response that depends on a later state.
+ *   - A direct read of the memory engine waits if that engine has a newer auth state (view.c).
+ */
+#include <unistd.h>
+
+#include "apid/store/private.h"
+#include "common/exit_codes.h"
+#include "common/log.h"
+
+const struct ms_auth *store_auth(const struct store *store)
+{
+    return store->has_auth ? &store->auth : NULL;
+}
+
+bool store_requires_credentials(const struct store *store)
+{
+    return store->auth.is_enabled;
+}
+
+void access_out_of_memory(void)
+{
+    ms_log_plain(MS_LOG_ERROR,
+                 "out of memory while loading the users and roles; apid will restart");
+    _exit(MS_EXIT_INTERNAL);
+}
+
+bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
+{
+    struct ms_auth received;
+    int rc;
+
+    ms_auth_init(&received);
+    rc = ms_auth_decode(&received, data, len_bytes);
+    if (rc == MS_ENOMEM) {
+        access_out_of_memory();
+    }
+    /* A restarted storaged can replay old entries. Revoked permissions must not return meanwhile.
+     */
+    if (rc == MS_OK && received.index >= store->auth.index) {
+        ms_auth_fini(&store->auth);
+        store->auth = received;
+        store->view.auth_index = received.index;
+        store->has_auth = true;
+    } else {
+        ms_auth_fini(&received);
+    }
+    return rc == MS_OK;
+}
+
+bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_request *request,
+                     struct store_result *denial)
+{
+    struct ms_auth_decision decision;
+
+    if (!store->has_auth) {
+        *denial = (struct store_result){.status = STORE_CLOSED};
+        return false;
+    }
+    if (ms_auth_decide(&store->auth, user, request, &decision) != MS_OK) {
+        *denial = (struct store_result){.status = STORE_BUSY};
+        return false;
+    }
+    if (decision.code != MS_RESULT_OK) {
+        *denial = (struct store_result){.status = STORE_OK,
+                                        .code = decision.code,
+                                        .body = decision.key.data,
+                                        .body_bytes = decision.key.len_bytes};
+    }
+    return decision.code == MS_RESULT_OK;
+}
+
+bool store_authorize_range(struct store *store, uint32_t user, const struct ms_key_range *range,
+                           struct store_result *denial)
+{
+    const struct ms_op op = {.kind = MS_OP_RANGE, .range = *range};
+
+    return store_authorize(store, user, &(struct ms_auth_request){.need = MS_NEED_OP, .op = &op},
+                           denial);
+}
+
+bool access_permits_op(struct store *store, const struct store_read_request *req,
+                       struct store_result *denial)
+{
+    return !store->auth.is_enabled || req->op == NULL ||
+           store_authorize(store, req->user,
+                           &(struct ms_auth_request){.need = MS_NEED_OP, .op = req->op}, denial);
+}
+
+bool access_permits_leases(struct store *store, const struct store_read_request *req,
+                           struct ms_lease_payload payload, struct store_result *denial)
+{
+    struct ms_key_range key = {0};
+
+    if (!store_authorize(store, req->user, &(struct ms_auth_request){.need = MS_NEED_ANY_USER},
+                         denial)) {
+        return false;
+    }
+    while (req->leases->kind == MS_LEASE_READ_KEYS &&
+           ms_lease_payload_next_key(&payload, &key.key, &key.key_bytes)) {
+        if (!store_authorize_range(store, req->user, &key, denial)) {
+            denial->body_bytes = 0; /* the user must not learn the name of the key */
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,127 @@
+#include "apid/v3/rpc/access.h"
+
+/* What a method requires before its handler runs. The store then checks the keys and leases. */
+struct rule {
+    enum ms_auth_need need;
+    bool is_public;
+    bool is_linearizable; /* see struct auth_call */
+};
+
+/*
+ * A method that is not listed requires the root role. Membership changes are linearizable, because
+ * a member that is still catching up might not know that authentication is enabled.
+ */
+static const struct rule rules[V3_CALL_COUNT] = {
+    [V3_CALL_AUTHENTICATE] = {.is_public = true},
+    [V3_CALL_HEALTH_CHECK] = {.is_public = true},
+    [V3_CALL_HEALTH_WATCH] = {.is_public = true},
+    [V3_CALL_REFLECT] = {.is_public = true},
+    [V3_CALL_REFLECT_ALPHA] = {.is_public = true},
+
+    [V3_CALL_RANGE] = {MS_NEED_ANY_USER},
+    [V3_CALL_PUT] = {MS_NEED_ANY_USER},
+    [V3_CALL_DELETE_RANGE] = {MS_NEED_ANY_USER},
+    [V3_CALL_TXN] = {MS_NEED_ANY_USER},
+    [V3_CALL_WATCH] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_GRANT] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_REVOKE] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_KEEP_ALIVE] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_TIME_TO_LIVE] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEASE_LEASES] = {MS_NEED_ANY_USER},
+    [V3_CALL_LOCK] = {MS_NEED_ANY_USER},
+    [V3_CALL_UNLOCK] = {MS_NEED_ANY_USER},
+    [V3_CALL_CAMPAIGN] = {MS_NEED_ANY_USER},
+    [V3_CALL_PROCLAIM] = {MS_NEED_ANY_USER},
+    [V3_CALL_LEADER] = {MS_NEED_ANY_USER},
+    [V3_CALL_OBSERVE] = {MS_NEED_ANY_USER},
+    [V3_CALL_RESIGN] = {MS_NEED_ANY_USER},
+    [V3_CALL_MEMBER_LIST] = {MS_NEED_ANY_USER},
+    [V3_CALL_ALARM] = {MS_NEED_ANY_USER},
+    [V3_CALL_STATUS] = {MS_NEED_ANY_USER},
+
+    [V3_CALL_AUTH_STATUS] = {MS_NEED_ANY_USER, .is_linearizable = true},
+    [V3_CALL_USER_GET] = {MS_NEED_OWN_USER, .is_linearizable = true},
+    [V3_CALL_ROLE_GET] = {MS_NEED_OWN_ROLE, .is_linearizable = true},
+    [V3_CALL_USER_LIST] = {MS_NEED_ROOT, .is_linearizable = true},
+    [V3_CALL_ROLE_LIST] = {MS_NEED_ROOT, .is_linearizable = true},
+    [V3_CALL_MEMBER_ADD] = {MS_NEED_ROOT, .is_linearizable = true},
+    [V3_CALL_MEMBER_REMOVE] = {MS_NEED_ROOT, .is_linearizable = true},
+    [V3_CALL_MEMBER_UPDATE] = {MS_NEED_ROOT, .is_linearizable = true},
+    [V3_CALL_MEMBER_PROMOTE] = {MS_NEED_ROOT, .is_linearizable = true},
+};
+
+/* Returns the request's message for creating a watch, or NULL if it is another kind of request. */
+static const struct v3_watch_create_request *watch_creation(const struct rpc *rpc)
+{
+    const struct v3_watch_request *request = rpc->request;
+
+    return rpc->reply.call->id == V3_CALL_WATCH && request->which == V3_WATCH_CREATE
+               ? request->create_request
+               : NULL;
+}
+
+/* Returns true for a request to cancel a watch, which reveals and changes nothing in the store. */
+static bool is_watch_cancellation(const struct rpc *rpc)
+{
+    return rpc->reply.call->id == V3_CALL_WATCH &&
+           ((const struct v3_watch_request *)rpc->request)->which == V3_WATCH_CANCEL;
+}
+
+static struct ms_auth_request request_of(struct rpc *rpc, enum ms_auth_need need)
+{
+    const struct v3_watch_create_request *watch = watch_creation(rpc);
+    struct ms_auth_request request = {.need = need};
+
+    if (need == MS_NEED_OWN_USER) {
+        request.name =
+            rpc_auth_bytes(((const struct v3_auth_user_get_request *)rpc->request)->name);
+    } else if (need == MS_NEED_OWN_ROLE) {
+        request.name =
+            rpc_auth_bytes(((const struct v3_auth_role_get_request *)rpc->request)->role);
+    } else if (watch != NULL) {
+        rpc->op = (struct ms_op){.kind = MS_OP_RANGE,
+                                 .range = {.key = watch->key.data,
+                                           .key_bytes = watch->key.len_bytes,
+                                           .end = watch->range_end.data,
+                                           .end_bytes = watch->range_end.len_bytes}};
+        request = (struct ms_auth_request){.need = MS_NEED_OP, .op = &rpc->op};
+    }
+    return request;
+}
+
+static void on_admitted(void *ctx, const struct store_result *result)
+{
+    struct rpc *rpc = ctx;
+
+    rpc->user = rpc->auth_call->user;
+    rpc->denial = v3_error_of_result(result->code);
+    if (result->status != STORE_OK) {
+        rpc_reject(rpc, v3_error_of_store(result->status));
+    } else if (rpc->denial != V3_ERROR_NONE && watch_creation(rpc) == NULL) {
+        rpc_reject(rpc, rpc->denial);
+    } else {
+        rpc->handler(rpc);
+    }
+}
+
+void access_serve(struct rpc *rpc)
+{
+    const struct rule *rule = &rules[rpc->reply.call->id];
+    const struct ms_auth_request request = request_of(rpc, rule->need);
+    struct auth_call *call;
+
+    rpc->denial = V3_ERROR_NONE;
+    if (rule->is_public || is_watch_cancellation(rpc) ||
+        (!rule->is_linearizable &&
+         auth_admit_now(rpc->v3->auth, rpc->reply.exchange, &request, &rpc->user))) {
+        rpc->handler(rpc);
+        return;
+    }
+    call = rpc_begin_auth_call(rpc, NULL);
+    if (call != NULL) {
+        call->done = on_admitted;
+        call->request = request;
+        call->is_linearizable = rule->is_linearizable;
+        auth_admit(rpc->v3->auth, call);
+    }
+}

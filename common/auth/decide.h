@@ -1,0 +1,61 @@
+/*
+ * Authorization: decides whether a user may perform a request.
+ *
+ * ms_auth_decide() is the only code that interprets roles and permissions. It has two callers:
+ * storaged/apply/auth.c for log entries, and apid/store/access.c for everything else.
+ */
+#ifndef METASTORE_COMMON_AUTH_DECIDE_H
+#define METASTORE_COMMON_AUTH_DECIDE_H
+
+#include "common/auth/state.h"
+#include "common/kv/command.h"
+
+/* What a request requires. A zeroed request requires the root role, which permits everything. */
+enum ms_auth_need {
+    MS_NEED_ROOT = 0,
+    MS_NEED_ANY_USER,
+    MS_NEED_OP,       /* the permissions for every branch of `op` */
+    MS_NEED_COMMAND,  /* the permissions for `command`, whose operation, if any, is `op` */
+    MS_NEED_OWN_USER, /* being the user `name` */
+    MS_NEED_OWN_ROLE, /* having the role `name` */
+};
+
+struct ms_auth_request {
+    enum ms_auth_need need;
+    const struct ms_command *command;
+    const struct ms_op *op;
+    struct ms_auth_bytes name;
+    /*
+     * Called for each lease that the request renews, revokes or attaches a key to. Returns MS_OK if
+     * the user may write all keys of the lease, MS_EPERM if not, or another error. If the callback
+     * is NULL, such requests are denied.
+     */
+    int (*check_lease)(void *ctx, uint64_t lease);
+    void *ctx;
+};
+
+struct ms_auth_decision {
+    /*
+     * MS_RESULT_OK                 permitted
+     * MS_RESULT_NO_CREDENTIALS     the user is anonymous
+     * MS_RESULT_INVALID_TOKEN      the user has been deleted or has a new password
+     * MS_RESULT_PERMISSION_DENIED  the user lacks a permission
+     */
+    enum ms_result_code code;
+    /* The key, or the first key of the range, to which access was denied. Empty if there is none.
+     */
+    struct ms_auth_bytes key;
+};
+
+/*
+ * Decides whether `user` may perform the request. `user` is the ID of a user's row,
+ * MS_USER_ANONYMOUS or MS_USER_SYSTEM. Everything is permitted while authentication is disabled.
+ *
+ * out->key points into the request. `auth` is modified only to cache the user's permissions, so the
+ * decision is deterministic. Returns MS_ENOMEM, or an error of check_lease, if there is no
+ * decision.
+ */
+int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_request *request,
+                   struct ms_auth_decision *out);
+
+#endif

@@ -1,0 +1,105 @@
+#include "common/auth/password.h"
+
+#include <crypt.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <sodium.h>
+
+#include "common/decimal.h"
+
+/* The parameters that the OWASP Password Storage Cheat Sheet recommends. */
+#define ARGON2_PASSES       2
+#define ARGON2_MEMORY_BYTES ((size_t)19 << 20)
+
+#define BCRYPT_HASH_BYTES 60
+#define BCRYPT_COST_MIN   4
+#define BCRYPT_COST_MAX   14 /* about one second; etcd's default is 10 */
+
+_Static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
+
+static const char *text_of(struct ms_auth_bytes password)
+{
+    return password.len_bytes > 0 ? (const char *)password.data : "";
+}
+
+int ms_password_hash(struct ms_auth_bytes password, char hash[MS_PASSWORD_HASH_BYTES])
+{
+    /* sodium_init() selects the fastest implementation. It may be called repeatedly. */
+    return sodium_init() >= 0 &&
+                   crypto_pwhash_argon2id_str(hash, text_of(password), password.len_bytes,
+                                              ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0
+               ? MS_OK
+               : MS_ENOMEM;
+}
+
+/* Recognizes "$2a$10$" and its variants, followed by the salt and the digest. */
+static bool is_bcrypt(const char *hash)
+{
+    static const char alphabet[] =
+        "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    uint64_t cost;
+
+    return strlen(hash) == BCRYPT_HASH_BYTES && strncmp(hash, "$2", 2) == 0 &&
+           strchr("aby", hash[2]) != NULL && hash[3] == '$' &&
+           ms_decimal_parse(hash + 4 + (hash[4] == '0'), hash[4] == '0' ? 1 : 2, &cost) &&
+           cost >= BCRYPT_COST_MIN && cost <= BCRYPT_COST_MAX && hash[6] == '$' &&
+           hash[7 + strspn(hash + 7, alphabet)] == '\0';
+}
+
+static bool is_argon2id(const char *hash)
+{
+    return strncmp(hash, crypto_pwhash_argon2id_STRPREFIX,
+                   strlen(crypto_pwhash_argon2id_STRPREFIX)) == 0 &&
+           strstr(hash, ",p=1$") != NULL &&
+           crypto_pwhash_argon2id_str_needs_rehash(hash, ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0;
+}
+
+bool ms_password_hash_is_supported(struct ms_auth_bytes hash)
+{
+    char text[MS_PASSWORD_HASH_BYTES] = "";
+
+    if (hash.len_bytes == 0 || hash.len_bytes >= sizeof(text)) {
+        return false;
+    }
+    memcpy(text, hash.data, hash.len_bytes);
+    return strlen(text) == hash.len_bytes && (is_bcrypt(text) || is_argon2id(text));
+}
+
+static int verify_bcrypt(const char *hash, struct ms_auth_bytes password)
+{
+    struct crypt_data *data = calloc(1, sizeof(*data));
+    const char *computed;
+    bool matches;
+
+    if (data == NULL) {
+        return MS_ENOMEM;
+    }
+    /* bcrypt uses only the first 72 bytes, so truncating the password here changes nothing. */
+    memcpy(data->input, text_of(password),
+           password.len_bytes < sizeof(data->input) ? password.len_bytes : sizeof(data->input) - 1);
+    computed = crypt_rn(data->input, hash, data, sizeof(*data));
+    matches = computed != NULL && sodium_memcmp(computed, hash, BCRYPT_HASH_BYTES) == 0 &&
+              memchr(text_of(password), '\0', password.len_bytes) == NULL;
+    sodium_memzero(data, sizeof(*data));
+    free(data);
+    return matches ? MS_OK : MS_EPERM;
+}
+
+int ms_password_verify(const char *hash, struct ms_auth_bytes password)
+{
+    char unused[MS_PASSWORD_HASH_BYTES];
+
+    if (is_bcrypt(hash)) {
+        return verify_bcrypt(hash, password);
+    }
+    if (sodium_init() < 0 || !is_argon2id(hash)) {
+        return ms_password_hash(password, unused) == MS_OK ? MS_EPERM : MS_ENOMEM;
+    }
+    errno = 0;
+    if (crypto_pwhash_argon2id_str_verify(hash, text_of(password), password.len_bytes) == 0) {
+        return MS_OK;
+    }
+    return errno == ENOMEM ? MS_ENOMEM : MS_EPERM;
+}

@@ -1,0 +1,298 @@
+#include "common/auth/state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+#include "common/auth/private.h"
+#include "common/le.h"
+
+/* Size of the ID and the length that precede each record in the output of ms_auth_encode(). */
+#define FRAME_BYTES 8
+
+void ms_auth_init(struct ms_auth *auth)
+{
+    *auth = (struct ms_auth){.revision = 1, .next_id = 1};
+    ms_hash_table_init(&auth->by_id, ms_hash_of_id);
+}
+
+void ms_auth_fini(struct ms_auth *auth)
+{
+    for (size_t i = 0; i < auth->count; i++) {
+        free(auth->rows[i]->grants);
+        free(auth->rows[i]);
+    }
+    free(auth->rows);
+    ms_hash_table_fini(&auth->by_id);
+    *auth = (struct ms_auth){0};
+}
+
+/* ---- lookups ---- */
+
+/* The number of leading fields that a comparison of two rows considers. */
+enum depth {
+    BY_ACTION,
+    BY_NAME,
+    BY_ALL,
+};
+
+static int compare(const struct ms_auth_change *a, const struct ms_auth_change *b, enum depth depth)
+{
+    int order = (int)a->action - (int)b->action;
+
+    if (order == 0 && depth >= BY_NAME) {
+        order = ms_auth_bytes_compare(a->name, b->name);
+    }
+    /* The argument of a user is its password hash, which does not distinguish two users. */
+    if (order == 0 && depth == BY_ALL && a->action != MS_AUTH_ADD_USER) {
+        order = ms_auth_bytes_compare(a->argument, b->argument);
+        order = order != 0 ? order : ms_auth_bytes_compare(a->range_end, b->range_end);
+    }
+    return order;
+}
+
+/* Returns the number of rows that sort before `value`, including equal rows if with_equal is set.
+ */
+static size_t count_before(const struct ms_auth *auth, const struct ms_auth_change *value,
+                           enum depth depth, bool with_equal)
+{
+    size_t low = 0;
+    size_t high = auth->count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        const int order = compare(&auth->rows[middle]->value, value, depth);
+
+        if (order < 0 || (order == 0 && with_equal)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct ms_auth_rows equal_rows(const struct ms_auth *auth,
+                                      const struct ms_auth_change *value, enum depth depth)
+{
+    const size_t first = count_before(auth, value, depth, false);
+    const size_t count = count_before(auth, value, depth, true) - first;
+
+    return (struct ms_auth_rows){.items = count > 0 ? auth->rows + first : NULL, .count = count};
+}
+
+struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action action)
+{
+    return equal_rows(auth, &(struct ms_auth_change){.action = action}, BY_ACTION);
+}
+
+struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
+                                  struct ms_auth_bytes name)
+{
+    return equal_rows(auth, &(struct ms_auth_change){.action = action, .name = name}, BY_NAME);
+}
+
+struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action action,
+                                 struct ms_auth_bytes name)
+{
+    const struct ms_auth_rows rows = ms_auth_named(auth, action, name);
+
+    return rows.count > 0 ? rows.items[0] : NULL;
+}
+
+struct ms_auth_row *ms_auth_find_exact(const struct ms_auth *auth,
+                                       const struct ms_auth_change *value)
+{
+    const struct ms_auth_rows rows = equal_rows(auth, value, BY_ALL);
+
+    return rows.count > 0 ? rows.items[0] : NULL;
+}
+
+struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_action action,
+                                    uint32_t id)
+{
+    struct ms_id_node *node = ms_hash_table_find_id(&auth->by_id, id);
+    struct ms_auth_row *row = node != NULL ? MS_CONTAINER_OF(node, struct ms_auth_row, node) : NULL;
+
+    return row != NULL && row->value.action == action ? row : NULL;
+}
+
+bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
+                      struct ms_auth_bytes role)
+{
+    const struct ms_auth_change grant = {
+        .action = MS_AUTH_GRANT_ROLE, .name = user, .argument = role};
+
+    return ms_auth_find_exact(auth, &grant) != NULL;
+}
+
+/* ---- rows ---- */
+
+/* Adds a copy of `value` to the table at the array index `at`. Returns NULL without memory. */
+static struct ms_auth_row *add_row(struct ms_auth *auth, uint32_t id,
+                                   const struct ms_auth_change *value, size_t at)
+{
+    const size_t encoded_bytes = ms_auth_change_encoded_bytes(value);
+    struct ms_auth_row *row = calloc(1, sizeof(*row) + encoded_bytes + 1);
+
+    if (row == NULL) {
+        return NULL;
+    }
+    row->node.id = id;
+    if (MS_ARRAY_RESERVE(&auth->rows, &auth->capacity, auth->count + 1) != MS_OK ||
+        ms_hash_table_add(&auth->by_id, &row->node.link) != MS_OK) {
+        free(row);
+        return NULL;
+    }
+    row->encoded_bytes = encoded_bytes;
+    ms_auth_change_encode(value, row->encoded);
+    (void)ms_auth_change_decode(row->encoded, encoded_bytes, &row->value); /* `value` is valid */
+    memmove(auth->rows + at + 1, auth->rows + at,
+            (auth->count - at) * sizeof(struct ms_auth_row *));
+    auth->rows[at] = row;
+    auth->count++;
+    auth->size_bytes += encoded_bytes + MS_AUTH_ROW_COST_BYTES;
+    auth->is_enabled = auth->is_enabled || value->action == MS_AUTH_ENABLE;
+    return row;
+}
+
+struct ms_auth_row *ms_auth_insert(struct ms_auth *auth, const struct ms_auth_change *value)
+{
+    return add_row(auth, auth->next_id++, value, count_before(auth, value, BY_ALL, false));
+}
+
+void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row)
+{
+    auth->size_bytes -= row->encoded_bytes + MS_AUTH_ROW_COST_BYTES;
+    auth->is_enabled = auth->is_enabled && row->value.action != MS_AUTH_ENABLE;
+    ms_hash_table_remove(&auth->by_id, &row->node.link);
+    free(row->grants);
+    free(row);
+}
+
+void ms_auth_drop_grants(struct ms_auth *auth)
+{
+    const struct ms_auth_rows users = ms_auth_all(auth, MS_AUTH_ADD_USER);
+
+    for (size_t i = 0; i < users.count; i++) {
+        free(users.items[i]->grants);
+        users.items[i]->grants = NULL;
+    }
+    auth->grants_bytes = 0;
+}
+
+/* ---- loading and copying ---- */
+
+void ms_auth_encode_header(const struct ms_auth *auth, uint8_t dst[MS_AUTH_HEADER_BYTES])
+{
+    ms_le_put_u64(dst, auth->index);
+    ms_le_put_u64(dst + 8, auth->revision);
+    ms_le_put_u64(dst + 16, auth->next_id);
+}
+
+raft_index ms_auth_header_index(const uint8_t *value, size_t value_bytes)
+{
+    return value_bytes == MS_AUTH_HEADER_BYTES ? ms_le_get_u64(value) : 0;
+}
+
+static int load_header(struct ms_auth *auth, const uint8_t *value, size_t value_bytes)
+{
+    if (auth->index != 0 || ms_auth_header_index(value, value_bytes) == 0 ||
+        ms_le_get_u64(value + 16) == 0 || ms_le_get_u64(value + 16) > MS_USER_SYSTEM) {
+        return MS_ECORRUPT;
+    }
+    auth->index = ms_auth_header_index(value, value_bytes);
+    auth->revision = ms_le_get_u64(value + 8);
+    auth->next_id = (uint32_t)ms_le_get_u64(value + 16);
+    return MS_OK;
+}
+
+static bool creates_row(enum ms_auth_action action)
+{
+    return action == MS_AUTH_ENABLE || action == MS_AUTH_ADD_USER || action == MS_AUTH_GRANT_ROLE ||
+           action == MS_AUTH_ADD_ROLE || action == MS_AUTH_GRANT_PERMISSION ||
+           action == MS_AUTH_ADD_TOKEN_KEY;
+}
+
+int ms_auth_load_record(struct ms_auth *auth, uint32_t id, const uint8_t *value, size_t value_bytes)
+{
+    struct ms_auth_change change;
+
+    if (id == MS_AUTH_HEADER_ID) {
+        return load_header(auth, value, value_bytes);
+    }
+    if (id >= auth->next_id || ms_hash_table_find_id(&auth->by_id, id) != NULL ||
+        ms_auth_change_decode(value, value_bytes, &change) != MS_OK ||
+        !creates_row(change.action) || auth->size_bytes > 2 * MS_AUTH_STATE_BYTES_MAX) {
+        return MS_ECORRUPT;
+    }
+    return add_row(auth, id, &change, auth->count) != NULL ? MS_OK : MS_ENOMEM;
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+    return compare(&(*(struct ms_auth_row *const *)a)->value,
+                   &(*(struct ms_auth_row *const *)b)->value, BY_ALL);
+}
+
+int ms_auth_load_finish(struct ms_auth *auth)
+{
+    if (auth->count > 0) {
+        qsort(auth->rows, auth->count, sizeof(struct ms_auth_row *), compare_rows);
+    }
+    for (size_t i = 1; i < auth->count; i++) {
+        if (compare_rows(&auth->rows[i - 1], &auth->rows[i]) == 0) {
+            return MS_ECORRUPT;
+        }
+    }
+    return MS_OK;
+}
+
+static uint8_t *encode_record(uint8_t *dst, uint64_t id, const uint8_t *value, size_t value_bytes)
+{
+    ms_le_put_u32(dst, (uint32_t)id);
+    ms_le_put_u32(dst + 4, (uint32_t)value_bytes);
+    return mempcpy(dst + FRAME_BYTES, value, value_bytes);
+}
+
+int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes)
+{
+    uint8_t header[MS_AUTH_HEADER_BYTES];
+    uint8_t *data = malloc(FRAME_BYTES + sizeof(header) + auth->size_bytes);
+    uint8_t *at = data;
+
+    _Static_assert(MS_AUTH_ROW_COST_BYTES >= FRAME_BYTES, "size_bytes must cover the frames");
+    if (data == NULL) {
+        return MS_ENOMEM;
+    }
+    ms_auth_encode_header(auth, header);
+    at = encode_record(at, MS_AUTH_HEADER_ID, header, sizeof(header));
+    for (size_t i = 0; i < auth->count; i++) {
+        const struct ms_auth_row *row = auth->rows[i];
+
+        at = encode_record(at, row->node.id, row->encoded, row->encoded_bytes);
+    }
+    *out = data;
+    *len_bytes = (size_t)(at - data);
+    return MS_OK;
+}
+
+int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes)
+{
+    while (len_bytes > 0) {
+        size_t value_bytes;
+        int rc;
+
+        if (len_bytes < FRAME_BYTES || ms_le_get_u32(data + 4) > len_bytes - FRAME_BYTES) {
+            return MS_ECORRUPT;
+        }
+        value_bytes = ms_le_get_u32(data + 4);
+        rc = ms_auth_load_record(auth, ms_le_get_u32(data), data + FRAME_BYTES, value_bytes);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        data += FRAME_BYTES + value_bytes;
+        len_bytes -= FRAME_BYTES + value_bytes;
+    }
+    return ms_auth_load_finish(auth);
+}

@@ -1,0 +1,150 @@
+/*
+ * The auth state: the replicated users, roles and permissions. storaged updates it when it applies
+ * MS_COMMAND_AUTH, and sends a copy to apid.
+ *
+ * The state is a sorted table. Each row is the change that created it (common/kv/auth_change.h), so
+ * rows and changes share one encoding. Six actions create rows:
+ *
+ *   MS_AUTH_ENABLE            authentication is enabled
+ *   MS_AUTH_ADD_USER          a user and its password hash
+ *   MS_AUTH_GRANT_ROLE        one role of a user
+ *   MS_AUTH_ADD_ROLE          a role
+ *   MS_AUTH_GRANT_PERMISSION  one permission of a role
+ *   MS_AUTH_ADD_TOKEN_KEY     a public key that verifies tokens
+ *
+ * Every row has an ID that is never reused. Tokens and commands name a user by the ID of its row. A
+ * password change replaces that row, and so invalidates the user's tokens.
+ *
+ * The state is stored as one record per row, plus a header record. The header has the ID 0 and
+ * holds three little-endian numbers of 8 bytes: the log index, the revision and the next ID.
+ */
+#ifndef METASTORE_COMMON_AUTH_STATE_H
+#define METASTORE_COMMON_AUTH_STATE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/hash_table.h"
+#include "common/kv/auth_change.h"
+#include "common/types.h"
+
+/* The name of the administrator, and of the role that permits everything. */
+#define MS_AUTH_ROOT ((struct ms_auth_bytes){(const uint8_t *)"root", 4})
+
+/* Maximum size of the state, counting each row as its encoding plus MS_AUTH_ROW_COST_BYTES. */
+#define MS_AUTH_STATE_BYTES_MAX ((size_t)16 << 20)
+#define MS_AUTH_ROW_COST_BYTES  128
+
+/* Maximum number of token keys. Adding another one removes the oldest. */
+#define MS_AUTH_TOKEN_KEYS_MAX 256
+
+/* The name of a record in the storage engine is this tag, followed by the big-endian row ID. */
+#define MS_AUTH_RECORD_TAG        'U'
+#define MS_AUTH_RECORD_NAME_BYTES 5
+#define MS_AUTH_HEADER_ID         0
+#define MS_AUTH_HEADER_BYTES      24
+
+struct ms_auth_grants;
+
+struct ms_auth_row {
+    struct ms_id_node node; /* node.id is the row's ID, which is below MS_USER_SYSTEM */
+    /* The row's content. A zero byte follows the argument, so a password hash is a C string. */
+    struct ms_auth_change value;
+    struct ms_auth_grants *grants; /* for a user, the cache of ms_auth_decide(), or NULL */
+    size_t encoded_bytes;
+    uint8_t encoded[];
+};
+
+/* All fields are read-only outside common/auth/. */
+struct ms_auth {
+    raft_index index;  /* log index of the last change, or 0 if there has been none */
+    uint64_t revision; /* etcd's auth revision, which counts the changes starting from 1 */
+    uint32_t next_id;
+    bool is_enabled;
+    struct ms_auth_row **rows; /* sorted by action, name, argument and range end */
+    size_t count;
+    size_t capacity;
+    size_t size_bytes; /* counts toward MS_AUTH_STATE_BYTES_MAX */
+    struct ms_hash_table by_id;
+    size_t grants_bytes; /* total size of the users' `grants` caches */
+};
+
+/* Consecutive rows of the table. They are valid until the state changes. */
+struct ms_auth_rows {
+    struct ms_auth_row *const *items;
+    size_t count;
+};
+
+/* Initializes an empty state, in which authentication is disabled. */
+void ms_auth_init(struct ms_auth *auth);
+
+/* Frees all rows. Accepts a zeroed struct. */
+void ms_auth_fini(struct ms_auth *auth);
+
+/* ---- lookups ---- */
+
+/* Returns all rows that `action` has created, sorted by name. */
+struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action action);
+
+/* Returns the rows that `action` has created for one user or role, sorted by argument. */
+struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
+                                  struct ms_auth_bytes name);
+
+/* Returns the first row of ms_auth_named(), or NULL if there is none. */
+struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action action,
+                                 struct ms_auth_bytes name);
+
+/* Returns the row with this ID if `action` created it, and NULL otherwise. */
+struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_action action,
+                                    uint32_t id);
+
+/* Returns true if the user has been granted the role. */
+bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
+                      struct ms_auth_bytes role);
+
+/* ---- changes (update.c) ---- */
+
+/* Receives the records that a change writes and removes. An error aborts the change. */
+struct ms_auth_records {
+    int (*put)(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes);
+    int (*remove)(void *ctx, uint32_t id);
+    void *ctx;
+};
+
+/* Returns an upper bound on the number of records that applying the change writes or removes. */
+size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change);
+
+/*
+ * Applies a change that has passed ms_auth_change_check(), as the log entry at `index`. The rules
+ * are etcd's. Sets *code to the outcome; a rejected change has no effect. Returns MS_ENOMEM or the
+ * error of a callback, after which the state is only good for ms_auth_fini().
+ */
+int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raft_index index,
+                  const struct ms_auth_records *records, enum ms_result_code *code);
+
+/* ---- loading and copying ---- */
+
+/*
+ * Adds a stored record to a state that is being loaded. The header record must come first. Returns
+ * MS_ECORRUPT or MS_ENOMEM on failure.
+ */
+int ms_auth_load_record(struct ms_auth *auth, uint32_t id, const uint8_t *value,
+                        size_t value_bytes);
+
+/* Completes loading. Returns MS_ECORRUPT if two rows describe the same thing. */
+int ms_auth_load_finish(struct ms_auth *auth);
+
+/* Returns the log index in a header record, or 0 if the record is invalid. */
+raft_index ms_auth_header_index(const uint8_t *value, size_t value_bytes);
+
+/*
+ * Encodes the whole state, as a sequence of records. Each is preceded by its ID and its length, as
+ * little-endian numbers of 4 bytes. The caller frees *out. Returns MS_ENOMEM on failure.
+ */
+int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes);
+
+/* Loads the output of ms_auth_encode() into an empty state. Returns MS_ECORRUPT or MS_ENOMEM. */
+int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes);
+
+#endif

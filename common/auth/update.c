@@ -1,0 +1,218 @@
+/*
+ * Applies a change to the auth state. Every change is checked, then removes the rows that it makes
+ * obsolete, and finally adds at most one row.
+ */
+#include "common/auth/private.h"
+
+static bool is_equal(struct ms_auth_bytes a, struct ms_auth_bytes b)
+{
+    return ms_auth_bytes_compare(a, b) == 0;
+}
+
+/* Returns the row that the change adds or removes, with the action that creates such a row. */
+static struct ms_auth_change row_of(const struct ms_auth_change *change)
+{
+    static const enum ms_auth_action creators[MS_AUTH_ACTION_MAX + 1] = {
+        [MS_AUTH_DISABLE] = MS_AUTH_ENABLE,
+        [MS_AUTH_DELETE_USER] = MS_AUTH_ADD_USER,
+        [MS_AUTH_CHANGE_PASSWORD] = MS_AUTH_ADD_USER,
+        [MS_AUTH_REVOKE_ROLE] = MS_AUTH_GRANT_ROLE,
+        [MS_AUTH_DELETE_ROLE] = MS_AUTH_ADD_ROLE,
+        [MS_AUTH_REVOKE_PERMISSION] = MS_AUTH_GRANT_PERMISSION,
+    };
+    struct ms_auth_change row = *change;
+
+    if (creators[change->action] != 0) {
+        row.action = creators[change->action];
+    }
+    return row;
+}
+
+static bool adds_row(const struct ms_auth_change *change)
+{
+    return change->action == MS_AUTH_CHANGE_PASSWORD || row_of(change).action == change->action;
+}
+
+/* ---- checks ---- */
+
+/* Returns true if the change would leave a cluster with authentication but no administrator. */
+static bool removes_root(const struct ms_auth *auth, const struct ms_auth_change *change)
+{
+    return auth->is_enabled && is_equal(change->name, MS_AUTH_ROOT) &&
+           (change->action == MS_AUTH_DELETE_USER || change->action == MS_AUTH_DELETE_ROLE ||
+            (change->action == MS_AUTH_REVOKE_ROLE && is_equal(change->argument, MS_AUTH_ROOT)));
+}
+
+static enum ms_result_code unless(bool condition, enum ms_result_code failure)
+{
+    return condition ? MS_RESULT_OK : failure;
+}
+
+/* `exists` is true if the state has the row that row_of() returns. */
+static enum ms_result_code check(const struct ms_auth *auth, const struct ms_auth_change *change,
+                                 bool exists)
+{
+    const bool has_user = ms_auth_find(auth, MS_AUTH_ADD_USER, change->name) != NULL;
+    const bool has_role = ms_auth_find(auth, MS_AUTH_ADD_ROLE, change->name) != NULL;
+
+    switch (change->action) {
+    case MS_AUTH_ENABLE:
+        if (ms_auth_find(auth, MS_AUTH_ADD_USER, MS_AUTH_ROOT) == NULL) {
+            return MS_RESULT_NO_ROOT_USER;
+        }
+        return unless(ms_auth_has_role(auth, MS_AUTH_ROOT, MS_AUTH_ROOT), MS_RESULT_NO_ROOT_ROLE);
+    case MS_AUTH_DISABLE:
+        return MS_RESULT_OK;
+    case MS_AUTH_ADD_USER:
+        return unless(!has_user, MS_RESULT_USER_EXISTS);
+    case MS_AUTH_DELETE_USER:
+    case MS_AUTH_CHANGE_PASSWORD:
+        return unless(has_user, MS_RESULT_USER_NOT_FOUND);
+    case MS_AUTH_GRANT_ROLE:
+        /* As in etcd, the root role can be granted without having been added. */
+        return !has_user
+                   ? MS_RESULT_USER_NOT_FOUND
+                   : unless(is_equal(change->argument, MS_AUTH_ROOT) ||
+                                ms_auth_find(auth, MS_AUTH_ADD_ROLE, change->argument) != NULL,
+                            MS_RESULT_ROLE_NOT_FOUND);
+    case MS_AUTH_REVOKE_ROLE:
+        return !has_user ? MS_RESULT_USER_NOT_FOUND : unless(exists, MS_RESULT_ROLE_NOT_GRANTED);
+    case MS_AUTH_ADD_ROLE:
+        return unless(!has_role, MS_RESULT_ROLE_EXISTS);
+    case MS_AUTH_DELETE_ROLE:
+    case MS_AUTH_GRANT_PERMISSION:
+        return unless(has_role, MS_RESULT_ROLE_NOT_FOUND);
+    case MS_AUTH_REVOKE_PERMISSION:
+        return !has_role ? MS_RESULT_ROLE_NOT_FOUND
+                         : unless(exists, MS_RESULT_PERMISSION_NOT_GRANTED);
+    case MS_AUTH_ADD_TOKEN_KEY:
+        return unless(auth->is_enabled, MS_RESULT_AUTH_DISABLED);
+    }
+    return MS_RESULT_INVALID_AUTH_CHANGE;
+}
+
+/*
+ * Returns true if the row that the change adds fits. Logins and password changes must work in a
+ * full state, so they are exempt from the size limit. Both can exceed it by a bounded amount only.
+ */
+static bool has_space(const struct ms_auth *auth, const struct ms_auth_change *change)
+{
+    const size_t row_bytes = ms_auth_change_encoded_bytes(change) + MS_AUTH_ROW_COST_BYTES;
+
+    return auth->next_id < MS_USER_SYSTEM &&
+           (change->action == MS_AUTH_ADD_TOKEN_KEY || change->action == MS_AUTH_CHANGE_PASSWORD ||
+            auth->size_bytes + row_bytes <= MS_AUTH_STATE_BYTES_MAX);
+}
+
+/* Returns true if a valid change would leave the state as it is. */
+static bool is_redundant(const struct ms_auth_change *change, bool exists)
+{
+    if (change->action == MS_AUTH_DISABLE) {
+        return !exists;
+    }
+    return exists && (change->action == MS_AUTH_ENABLE || change->action == MS_AUTH_GRANT_ROLE ||
+                      change->action == MS_AUTH_ADD_TOKEN_KEY);
+}
+
+/* ---- removing rows ---- */
+
+/* Returns the row that the change itself removes or replaces, or NULL. */
+static const struct ms_auth_row *find_replaced(const struct ms_auth *auth,
+                                               const struct ms_auth_change *change)
+{
+    const struct ms_auth_rows keys = ms_auth_all(auth, MS_AUTH_ADD_TOKEN_KEY);
+    const struct ms_auth_change value = row_of(change);
+    const struct ms_auth_row *oldest = NULL;
+
+    if (change->action != MS_AUTH_ADD_TOKEN_KEY) {
+        return ms_auth_find_exact(auth, &value);
+    }
+    for (size_t i = 0; keys.count >= MS_AUTH_TOKEN_KEYS_MAX && i < keys.count; i++) {
+        if (oldest == NULL || keys.items[i]->node.id < oldest->node.id) {
+            oldest = keys.items[i];
+        }
+    }
+    return oldest;
+}
+
+/* Returns true if `row` belongs to what the change removes, such as a permission of a role. */
+static bool is_dependent(const struct ms_auth_change *change, const struct ms_auth_change *row)
+{
+    if (change->action == MS_AUTH_DELETE_USER) {
+        return row->action == MS_AUTH_GRANT_ROLE && is_equal(row->name, change->name);
+    }
+    if (change->action == MS_AUTH_DELETE_ROLE) {
+        return (row->action == MS_AUTH_GRANT_ROLE && is_equal(row->argument, change->name)) ||
+               (row->action == MS_AUTH_GRANT_PERMISSION && is_equal(row->name, change->name));
+    }
+    /* As in etcd, disabling authentication invalidates all tokens. */
+    return change->action == MS_AUTH_DISABLE && row->action == MS_AUTH_ADD_TOKEN_KEY;
+}
+
+size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change)
+{
+    size_t count = 3; /* the header, a replaced row and a new row */
+
+    for (size_t i = 0; i < auth->count; i++) {
+        count += is_dependent(change, &auth->rows[i]->value);
+    }
+    return count;
+}
+
+static int remove_rows(struct ms_auth *auth, const struct ms_auth_change *change,
+                       const struct ms_auth_records *records)
+{
+    const struct ms_auth_row *replaced = find_replaced(auth, change);
+    const uint64_t replaced_id = replaced != NULL ? replaced->node.id : MS_AUTH_HEADER_ID;
+    size_t kept = 0;
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < auth->count; i++) {
+        struct ms_auth_row *row = auth->rows[i];
+
+        if (rc == MS_OK && (row->node.id == replaced_id || is_dependent(change, &row->value))) {
+            rc = records->remove(records->ctx, (uint32_t)row->node.id);
+            ms_auth_free_row(auth, row);
+        } else {
+            auth->rows[kept++] = row;
+        }
+    }
+    auth->count = kept;
+    return rc;
+}
+
+int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raft_index index,
+                  const struct ms_auth_records *records, enum ms_result_code *code)
+{
+    const struct ms_auth_change value = row_of(change);
+    const bool exists = ms_auth_find_exact(auth, &value) != NULL;
+    uint8_t header[MS_AUTH_HEADER_BYTES];
+    int rc;
+
+    *code =
+        removes_root(auth, change) ? MS_RESULT_INVALID_AUTH_CHANGE : check(auth, change, exists);
+    if (*code != MS_RESULT_OK || is_redundant(change, exists)) {
+        return MS_OK;
+    }
+    if (adds_row(change) && !has_space(auth, change)) {
+        *code = MS_RESULT_AUTH_FULL;
+        return MS_OK;
+    }
+    ms_auth_drop_grants(auth);
+    rc = remove_rows(auth, change, records);
+    if (rc == MS_OK && adds_row(change)) {
+        const struct ms_auth_row *row = ms_auth_insert(auth, &value);
+
+        rc = row == NULL ? MS_ENOMEM
+                         : records->put(records->ctx, (uint32_t)row->node.id, row->encoded,
+                                        row->encoded_bytes);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    auth->index = index;
+    /* In etcd, neither enabling authentication nor logging in increases the auth revision. */
+    auth->revision += change->action != MS_AUTH_ENABLE && change->action != MS_AUTH_ADD_TOKEN_KEY;
+    ms_auth_encode_header(auth, header);
+    return records->put(records->ctx, MS_AUTH_HEADER_ID, header, sizeof(header));
+}

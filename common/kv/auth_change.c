@@ -1,0 +1,153 @@
+#include "common/kv/auth_change.h"
+
+#include <string.h>
+
+#include "common/le.h"
+#include "common/utf8.h"
+
+int ms_auth_bytes_compare(struct ms_auth_bytes a, struct ms_auth_bytes b)
+{
+    if (a.len_bytes == 0 || b.len_bytes == 0) {
+        return (a.len_bytes > 0) - (b.len_bytes > 0);
+    }
+    return ms_key_compare(a.data, a.len_bytes, b.data, b.len_bytes);
+}
+
+struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change)
+{
+    return (struct ms_key_range){.key = change->argument.data,
+                                 .key_bytes = change->argument.len_bytes,
+                                 .end = change->range_end.data,
+                                 .end_bytes = change->range_end.len_bytes};
+}
+
+/* ---- validation ---- */
+
+static enum ms_result_code check_name(struct ms_auth_bytes name)
+{
+    if (name.len_bytes > MS_AUTH_NAME_BYTES_MAX || !ms_utf8_is_valid(name.data, name.len_bytes)) {
+        return MS_RESULT_INVALID_NAME;
+    }
+    for (size_t i = 0; i < name.len_bytes; i++) {
+        if (name.data[i] < ' ' || name.data[i] == 0x7f) {
+            return MS_RESULT_INVALID_NAME;
+        }
+    }
+    return MS_RESULT_OK;
+}
+
+static enum ms_result_code require(bool is_valid)
+{
+    return is_valid ? MS_RESULT_OK : MS_RESULT_INVALID_AUTH_CHANGE;
+}
+
+static enum ms_result_code check_permission(const struct ms_auth_change *change)
+{
+    const struct ms_key_range range = ms_auth_change_range(change);
+
+    if (!ms_key_range_fits(&range)) {
+        return MS_RESULT_KEY_TOO_LONG;
+    }
+    if (change->action == MS_AUTH_REVOKE_PERMISSION) {
+        return require(change->access == 0);
+    }
+    return require(change->access >= MS_AUTH_READ && change->access <= MS_AUTH_READ_WRITE &&
+                   range.key_bytes > 0 &&
+                   (ms_key_range_is_single(&range) || ms_key_range_is_open(&range) ||
+                    ms_auth_bytes_compare(change->argument, change->range_end) < 0));
+}
+
+/* Checks all fields except the characters of change->name. */
+static enum ms_result_code check_fields(const struct ms_auth_change *change)
+{
+    const size_t argument_bytes = change->argument.len_bytes;
+    const size_t name_bytes = change->name.len_bytes;
+
+    if (change->action == MS_AUTH_GRANT_PERMISSION || change->action == MS_AUTH_REVOKE_PERMISSION) {
+        return check_permission(change);
+    }
+    if (change->access != 0 || change->range_end.len_bytes != 0) {
+        return MS_RESULT_INVALID_AUTH_CHANGE;
+    }
+    switch (change->action) {
+    case MS_AUTH_ENABLE:
+    case MS_AUTH_DISABLE:
+        return require(name_bytes == 0 && argument_bytes == 0);
+    case MS_AUTH_ADD_USER:
+        return name_bytes == 0 ? MS_RESULT_EMPTY_USER_NAME
+                               : require(argument_bytes <= MS_AUTH_HASH_BYTES_MAX);
+    case MS_AUTH_CHANGE_PASSWORD:
+        return require(argument_bytes <= MS_AUTH_HASH_BYTES_MAX);
+    case MS_AUTH_ADD_ROLE:
+        return name_bytes == 0 ? MS_RESULT_EMPTY_ROLE_NAME : require(argument_bytes == 0);
+    case MS_AUTH_DELETE_USER:
+    case MS_AUTH_DELETE_ROLE:
+        return require(argument_bytes == 0);
+    case MS_AUTH_GRANT_ROLE:
+    case MS_AUTH_REVOKE_ROLE:
+        return check_name(change->argument);
+    case MS_AUTH_ADD_TOKEN_KEY:
+        return require(name_bytes == MS_AUTH_PUBLIC_KEY_BYTES && argument_bytes == 0);
+    case MS_AUTH_GRANT_PERMISSION:
+    case MS_AUTH_REVOKE_PERMISSION:
+        break;
+    }
+    return MS_RESULT_INVALID_AUTH_CHANGE;
+}
+
+enum ms_result_code ms_auth_change_check(const struct ms_auth_change *change)
+{
+    const enum ms_result_code code = check_fields(change);
+
+    return code != MS_RESULT_OK || change->action == MS_AUTH_ADD_TOKEN_KEY
+               ? code
+               : check_name(change->name);
+}
+
+/* ---- encoding ---- */
+
+size_t ms_auth_change_encoded_bytes(const struct ms_auth_change *change)
+{
+    return MS_AUTH_CHANGE_HEADER_BYTES + change->name.len_bytes + change->range_end.len_bytes +
+           change->argument.len_bytes;
+}
+
+void ms_auth_change_encode(const struct ms_auth_change *change, uint8_t *dst)
+{
+    const struct ms_auth_bytes fields[] = {change->name, change->range_end, change->argument};
+    uint8_t *at = dst + MS_AUTH_CHANGE_HEADER_BYTES;
+
+    dst[0] = (uint8_t)change->action;
+    dst[1] = (uint8_t)change->access;
+    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+        ms_le_put_u16(dst + 2 + 2 * i, (uint16_t)fields[i].len_bytes);
+        if (fields[i].len_bytes > 0) {
+            at = mempcpy(at, fields[i].data, fields[i].len_bytes);
+        }
+    }
+}
+
+int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_change *out)
+{
+    struct ms_auth_change change;
+
+    if (len_bytes < MS_AUTH_CHANGE_HEADER_BYTES) {
+        return MS_ECORRUPT;
+    }
+    change = (struct ms_auth_change){.action = (enum ms_auth_action)data[0],
+                                     .access = data[1],
+                                     .name.len_bytes = ms_le_get_u16(data + 2),
+                                     .range_end.len_bytes = ms_le_get_u16(data + 4),
+                                     .argument.len_bytes = ms_le_get_u16(data + 6)};
+    if (ms_auth_change_encoded_bytes(&change) != len_bytes) {
+        return MS_ECORRUPT;
+    }
+    change.name.data = data + MS_AUTH_CHANGE_HEADER_BYTES;
+    change.range_end.data = change.name.data + change.name.len_bytes;
+    change.argument.data = change.range_end.data + change.range_end.len_bytes;
+    if (ms_auth_change_check(&change) != MS_RESULT_OK) {
+        return MS_ECORRUPT;
+    }
+    *out = change;
+    return MS_OK;
+}

@@ -1,0 +1,95 @@
+/*
+ * A change to the users, roles or permissions: the body of MS_COMMAND_AUTH.
+ *
+ * Changes are stored on disk and sent to peers, so the encoding is explicitly little-endian:
+ *
+ *   offset size
+ *        0    1  action, enum ms_auth_action
+ *        1    1  access, enum ms_auth_access, or 0
+ *        2    2  length of name
+ *        4    2  length of range end
+ *        6    2  length of argument
+ *        8    .  name, range end, argument
+ */
+#ifndef METASTORE_COMMON_KV_AUTH_CHANGE_H
+#define METASTORE_COMMON_KV_AUTH_CHANGE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/kv/op.h"
+#include "common/kv/result_code.h"
+
+#define MS_AUTH_CHANGE_HEADER_BYTES 8
+#define MS_AUTH_NAME_BYTES_MAX      256
+#define MS_AUTH_HASH_BYTES_MAX      127
+#define MS_AUTH_PUBLIC_KEY_BYTES    32
+
+/* These numbers are stored on disk. Each comment lists the fields that the action uses. */
+enum ms_auth_action {
+    MS_AUTH_ENABLE = 1,
+    MS_AUTH_DISABLE = 2,
+    MS_AUTH_ADD_USER = 3,           /* name: user; argument: password hash, or empty for none */
+    MS_AUTH_DELETE_USER = 4,        /* name: user */
+    MS_AUTH_CHANGE_PASSWORD = 5,    /* name: user; argument: password hash, or empty for none */
+    MS_AUTH_GRANT_ROLE = 6,         /* name: user; argument: role */
+    MS_AUTH_REVOKE_ROLE = 7,        /* name: user; argument: role */
+    MS_AUTH_ADD_ROLE = 8,           /* name: role */
+    MS_AUTH_DELETE_ROLE = 9,        /* name: role */
+    MS_AUTH_GRANT_PERMISSION = 10,  /* name: role; argument: key; range_end; access */
+    MS_AUTH_REVOKE_PERMISSION = 11, /* name: role; argument: key; range_end */
+    MS_AUTH_ADD_TOKEN_KEY = 12,     /* name: public key that verifies tokens */
+};
+#define MS_AUTH_ACTION_MAX MS_AUTH_ADD_TOKEN_KEY
+
+enum ms_auth_access {
+    MS_AUTH_READ = 1,
+    MS_AUTH_WRITE = 2,
+    MS_AUTH_READ_WRITE = MS_AUTH_READ | MS_AUTH_WRITE,
+};
+
+/* Borrowed bytes. `data` may be NULL if len_bytes is 0. */
+struct ms_auth_bytes {
+    const uint8_t *data;
+    size_t len_bytes;
+};
+
+/* Fields that the action does not use are zero. */
+struct ms_auth_change {
+    enum ms_auth_action action;
+    unsigned access;
+    struct ms_auth_bytes name;
+    struct ms_auth_bytes argument;
+    struct ms_auth_bytes range_end;
+};
+
+/*
+ * Validates a change without looking at the stored users and roles. Returns MS_RESULT_OK or:
+ *
+ *   MS_RESULT_EMPTY_USER_NAME      a new user has no name
+ *   MS_RESULT_EMPTY_ROLE_NAME      a new role has no name
+ *   MS_RESULT_INVALID_NAME         a name is too long, is not UTF-8, or has a control character
+ *   MS_RESULT_KEY_TOO_LONG         the range of a permission fails ms_key_range_fits()
+ *   MS_RESULT_INVALID_AUTH_CHANGE  any other field is invalid, for example an empty range
+ */
+enum ms_result_code ms_auth_change_check(const struct ms_auth_change *change);
+
+/* Returns the number of bytes that ms_auth_change_encode() writes. */
+size_t ms_auth_change_encoded_bytes(const struct ms_auth_change *change);
+
+/* Encodes a change that has passed ms_auth_change_check(). */
+void ms_auth_change_encode(const struct ms_auth_change *change, uint8_t *dst);
+
+/*
+ * Decodes a change. The pointers in *out point into `data`. Returns MS_ECORRUPT if the encoding is
+ * invalid or the change fails ms_auth_change_check().
+ */
+int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_change *out);
+
+/* Returns the keys to which a change of a permission applies. The result points into the change. */
+struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change);
+
+/* Compares two byte strings in the order of ms_key_compare(). */
+int ms_auth_bytes_compare(struct ms_auth_bytes a, struct ms_auth_bytes b);
+
+#endif
