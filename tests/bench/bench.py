@@ -4,7 +4,7 @@
     bench.py --build DIR [--parts LIST] [--rounds N] [--seconds S]
 
 Parts:
-    one node          throughput, grpc, watch, leases, memory, million, start
+    one node          throughput, grpc, watch, leases, memory, million, start, auth
     storage engines   engines, tenmillion, snapshot, growth
     three nodes       cluster, failover, catchup
 
@@ -24,13 +24,16 @@ import cluster
 import engines
 import growth
 import grpc_calls
+import security
 import single
 import streams
 from report import Results, machine, print_table, rows_of, write_chart
 from servers import BareH2o, Etcd, Metastore
 
 ONE_NODE = {**grpc_calls.PARTS, **streams.PARTS, **single.PARTS}
-GOALS = {**single.GOALS, **grpc_calls.GOALS, **streams.GOALS, **engines.GOALS, **cluster.GOALS}
+OTHER_PARTS = {**engines.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS}
+GOALS = {**single.GOALS, **grpc_calls.GOALS, **streams.GOALS, **engines.GOALS, **security.GOALS,
+         **cluster.GOALS}
 
 
 def run_single(results, selected, directory, args):
@@ -56,7 +59,7 @@ def etcd_version():
 
 
 def main():
-    names = list(ONE_NODE) + list(engines.PARTS) + list(growth.PARTS) + list(cluster.PARTS)
+    names = list(ONE_NODE) + list(OTHER_PARTS)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build", required=True)
     parser.add_argument("--parts", default=",".join(names), help="comma-separated subset of " + ",".join(names))
@@ -84,7 +87,7 @@ def main():
     directory = tempfile.mkdtemp(prefix="bench-data-", dir=args.build)
     try:
         run_single(results, selected, directory, args)
-        for name, part in {**engines.PARTS, **growth.PARTS, **cluster.PARTS}.items():
+        for name, part in OTHER_PARTS.items():
             if name in selected:
                 print(f"  measuring {name}", flush=True)
                 part(results, directory, args)

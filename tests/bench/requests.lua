@@ -31,7 +31,7 @@ local position = 0
 
 local function make(kind, key)
    if kind == "put" then
-      return wrk.format("PUT", key, {}, value)
+      return wrk.format("PUT", key, { Authorization = wrk.headers.Authorization }, value)
    elseif kind == "get" then
       return wrk.format("GET", key)
    elseif kind == "etcd-put" then

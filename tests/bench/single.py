@@ -16,8 +16,9 @@ MILLION = 1000000
 RAW_BYTES_PER_KEY = 16 + 128
 
 
-def wrk(server, kind, connections, seconds):
+def wrk(server, kind, connections, seconds, authorization=None):
     command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--timeout", "10s",
+               *(["-H", "Authorization: " + authorization] if authorization else []),
                "-s", os.path.join(HERE, "requests.lua"), f"http://127.0.0.1:{server.port}",
                "--", kind, str(KEYS)]
     out = subprocess.run(command, capture_output=True, text=True, check=True).stdout

@@ -3,10 +3,12 @@
 
 Usage: patroni_cluster.py BUILD SECONDS
 
-Bootstrap, a switchover and a failover must succeed. Then metastore's workers are killed at random
+Patroni logs in with a password, as a user who may access only /service/. Bootstrap, a
+switchover and a failover must succeed. Then metastore's workers are killed at random
 for SECONDS, during which the primary must not change. MS_SEED reproduces the order of the kills.
 PostgreSQL cannot run as root, so root runs it as the user `nobody`.
 """
+import base64
 import contextlib
 import glob
 import json
@@ -24,13 +26,32 @@ import psycopg2
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TIMEOUT_S = 120
+PASSWORD = os.urandom(16).hex()
 USER = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
 
 
+def encode(text):
+    return base64.b64encode(text.encode()).decode()
+
+
 def request(port, path, body=None):
-    data = json.dumps(body).encode() if body else None
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", data, timeout=60) as response:
+    data = json.dumps(body).encode() if body is not None else None
+    headers = {"Authorization": "Basic " + encode(f"patroni:{PASSWORD}")}
+    with urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, headers),
+                                timeout=60) as response:
         return response.read().decode(), response.headers
+
+
+def enable_authentication(port):
+    permission = {"permType": "READWRITE", "key": encode("/service/"), "range_end": encode("/service0")}
+    for path, body in (("user/add", {"name": "root", "password": os.urandom(16).hex()}),
+                       ("user/grant", {"user": "root", "role": "root"}),
+                       ("user/add", {"name": "patroni", "password": PASSWORD}),
+                       ("role/add", {"name": "patroni"}),
+                       ("role/grant", {"name": "patroni", "perm": permission}),
+                       ("user/grant", {"user": "patroni", "role": "patroni"}),
+                       ("enable", {})):
+        request(port, "/v3/auth/" + path, body)
 
 
 def until(what, condition):
@@ -56,7 +77,8 @@ class Database:
             json.dump({
                 "scope": "test", "name": name,
                 "restapi": {"listen": api, "connect_address": api},
-                "etcd3": {"hosts": [f"127.0.0.1:{port}" for port in store_ports]},
+                "etcd3": {"hosts": [f"127.0.0.1:{port}" for port in store_ports],
+                          "username": "patroni", "password": PASSWORD},
                 "watchdog": {"mode": "off"},
                 "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 8,
                                       "postgresql": {"use_pg_rewind": True}},
@@ -117,6 +139,9 @@ def run(build, seconds, work, stack):
              "--data-dir", os.path.join(work, "store")], stderr=log))
         stack.callback(node.terminate)
     until("the store is ready", lambda: all(request(port, "/readyz") for port in store))
+    until("the cluster supports users", lambda: all(
+        "\nmetastore_cluster_version 2\n" in request(port, "/metrics")[0] for port in store))
+    enable_authentication(store[0])
     databases = {}
     for name in "abc":
         databases[name] = Database(name, work, ports, store)
