@@ -140,7 +140,8 @@ void ms_hash_table_remove(struct ms_hash_table *table, struct ms_hash_node *node
         node->next->prev = node->prev;
     }
     if (--table->count == 0 && !table->is_reserved) {
-        ms_hash_table_fini(table); /* Free the bucket array, which may be large. */
+        /* The table is now empty, so free its bucket array, which may be large. */
+        ms_hash_table_fini(table);
     }
 }
 

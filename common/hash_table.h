@@ -100,7 +100,10 @@ struct ms_id_node {
     uint64_t id;
 };
 
-/* The ms_hash_of function for a table of struct ms_id_node. Clients may choose the ids. */
+/*
+ * The hash function (ms_hash_of) for a table of struct ms_id_node. It is safe for ids that clients
+ * choose, because the hash depends on the table's random secret.
+ */
 uint64_t ms_hash_of_id(const struct ms_hash_table *table, const struct ms_hash_node *node);
 
 /* Returns the node with this id, or NULL. The table must use ms_hash_of_id(). */

@@ -1,6 +1,6 @@
 /*
  * Updates the first line of a data directory's identity file, "format = N". storaged changes no
- * other part of the file, which supervisor/datadir/datadir.h describes.
+ * other part of the file. For the format of the whole file, see supervisor/datadir/datadir.h.
  *
  * N is the cluster version (common/version.h) that a build must support to open the directory.
  * Every build checks N before it starts its workers. This includes old builds that know nothing

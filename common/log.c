@@ -195,8 +195,8 @@ static void put_string(struct line *line, const char *value)
         put_quoted(line, value);
     } else {
         /*
-         * the value needs no escaping; put_escaped() is used so that truncation happens at a
-         * character boundary
+         * The value needs no escaping. Use put_escaped() anyway, because it never truncates in the
+         * middle of a character.
          */
         put_escaped(line, value);
     }

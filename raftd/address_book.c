@@ -58,9 +58,11 @@ static struct member_address *address_for(struct address_book *book, node_id id)
 }
 
 /*
- * Adds the URL that a member advertised to `contacts`, the list of members to dial, and returns the
- * new length of the list. If the member is already listed, the URL is only a fallback, unless the
- * member has a newer cluster configuration than this node.
+ * Adds the URL that a member advertised to `contacts`, the list of members to dial. Returns the new
+ * length of the list.
+ *
+ * If the member is already listed, the URL normally becomes its fallback URL. If the member has a
+ * newer cluster configuration than this node, the URL replaces the listed one instead.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -99,8 +101,8 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Use admission->conf rather than the applied membership. During bootstrap, the applied
-         * membership still lacks some initial members, but admission->conf has them all.
+         * Look up the member in admission->conf, which lists all initial members even during
+         * bootstrap. The applied membership still lacks some of them at that time.
          */
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {

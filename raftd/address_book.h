@@ -68,9 +68,9 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
 void address_book_send_gossip(struct address_book *book, struct ms_instant now);
 
 /*
- * Records a member's address that a different peer has passed on. Returns MS_EPROTO if the message
- * is malformed. Returns MS_EDROPPED if that member is already connected or the address book is
- * full.
+ * Handles address gossip, in which a peer reports the address of another member, and records that
+ * address. Returns MS_EPROTO if the message is malformed. Returns MS_EDROPPED if the reported
+ * member is already connected or the address book is full.
  */
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
 

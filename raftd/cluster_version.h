@@ -2,10 +2,10 @@
  * Raises the cluster version (common/version.h), and keeps commands that require a later version
  * out of the Raft log.
  *
- * A member that is ready for a later version reports its highest allowed version to the leader on
- * every tick. The leader proposes the highest version that all members allow, including learners.
- * Reports expire after an election timeout, so a member that is down or back on an older build
- * prevents the raise.
+ * If a member allows a later version than the current one, it reports its highest allowed version
+ * to the leader on every tick. The leader proposes the highest version that all members allow,
+ * including learners. Reports expire after an election timeout. The version is therefore not raised
+ * while a member is down or has returned to an older build.
  *
  * Each node checks its own workers' commands against the cluster version that it has applied. The
  * version never decreases, so a command that passed this check needs no second check on the leader.
@@ -29,7 +29,8 @@ struct cluster_version_report {
 };
 
 /*
- * The caller sets the first four fields, which are borrowed pointers, and zeroes all other fields.
+ * The caller must set the first four fields and must zero all other fields. The first four are
+ * borrowed pointers.
  */
 struct cluster_version {
     const struct ms_config *config;

@@ -9,8 +9,9 @@
 #include "common/log.h"
 
 /*
- * Bytes of put commands that a follower still accepts once it is low on disk space. Entries arrive
- * in log order, so the follower must accept some puts to reach a later delete that frees space.
+ * Maximum total size of the put commands that a follower accepts after it has become low on disk
+ * space. The follower cannot reject all puts: entries arrive in log order, so it would never reach
+ * a later delete that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
 
@@ -78,8 +79,9 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the best disk space level at which enough members remain to form a quorum. This node must
- * be the leader.
+ * Returns the disk space level (OK, low or full) that applies to the quorum. A member's shortage of
+ * space counts only if no quorum can be formed without the members that are at least as short of
+ * space. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -8,7 +8,8 @@
  *
  * A write stall is a period in which storaged pauses writes to free disk space. Reads, deletes and
  * lease renewals continue. raftd drops the other writes, and the apids or the leader resend them
- * later. Since no log write is left waiting, a write stall is not mistaken for a stalled disk.
+ * later. No log write is therefore left waiting, so raftd does not mistake the pause for an
+ * unresponsive disk.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -38,8 +39,9 @@ struct disk_pressure {
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * The best disk space level at which enough members remain to form a quorum. Always
-     * MS_LOG_SPACE_OK unless this node is the leader.
+     * Disk space level of the quorum. It is at least MS_LOG_SPACE_LOW if no quorum can be formed
+     * without a member that is short of space, and MS_LOG_SPACE_FULL if every quorum needs a member
+     * with a full disk. Always MS_LOG_SPACE_OK unless this node is the leader.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
@@ -50,8 +52,8 @@ struct disk_pressure {
      */
     bool resend_level;
     /*
-     * Total size of the entries received since the local disk became low on space, counting only
-     * entries that grow the store.
+     * Total size of the entries received since the local disk became low on space. Only entries
+     * that add data to the key-value store are counted.
      */
     uint64_t low_space_bytes;
     bool drops_appends; /* True while this follower drops MsgApps for lack of disk space. */
@@ -88,8 +90,8 @@ bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *r
                                 const struct raft_message *append);
 
 /*
- * Returns the local disk space level. The result is MS_LOG_SPACE_FULL while this follower drops
- * MsgApps for lack of space.
+ * Returns this node's disk space level. If this node is a follower that is dropping MsgApp messages
+ * for lack of space, the level is MS_LOG_SPACE_FULL.
  */
 enum ms_log_space_level disk_pressure_local_level(const struct disk_pressure *disk);
 

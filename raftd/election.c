@@ -69,8 +69,8 @@ void election_allow_retry(struct election *election)
 }
 
 /*
- * Returns the number of voters that campaign before this node when the leader, `peer`, is down. The
- * voters campaign one after another.
+ * When the leader, `peer`, is down, the other voters campaign one after another, in order of id.
+ * Returns the number of voters that campaign before this node.
  */
 static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
                               node_id peer)

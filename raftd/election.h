@@ -16,8 +16,8 @@
 
 struct election {
     /*
-     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
-     * fields. The pointers are borrowed.
+     * The fields in this group are inputs, which the Raft node sets once. The pointers are
+     * borrowed. The Raft node zeroes all fields outside this group.
      */
     const struct ms_config *config;
     const struct admission *admission;
@@ -27,18 +27,21 @@ struct election {
     raft_term known_term;               /* Term of the last known leader. */
     struct ms_instant lead_since;       /* Time at which this node learned of the current leader. */
     struct ms_instant leaderless_since; /* Time since which no leader has been known. */
-    /* Start of the period in which the node campaigns without waiting for the election timeout. */
+    /*
+     * Earliest time for an early campaign, which is a campaign that does not wait for the election
+     * timeout.
+     */
     struct ms_instant early_from;
     /* End of the period in which the node campaigns without waiting for the election timeout. */
     struct ms_instant early_until;
     /*
-     * True if the node is allowed one more attempt to campaign before the election timeout. Each
-     * attempt clears the flag, and the next tick or new peer connection sets it again.
+     * True if the node may campaign now, without waiting for the election timeout. Each attempt to
+     * campaign clears the flag. The next tick or new peer connection sets it again.
      */
     bool early_due;
     /*
-     * Earliest time at which this node is allowed to vote or campaign. Until then, a leader lease
-     * might depend on this node's promise not to vote.
+     * Earliest time at which this node is allowed to vote or campaign. The node might have promised
+     * a leader not to vote before this time, and that leader's lease depends on the promise.
      */
     struct ms_instant can_vote_at;
 };
@@ -47,7 +50,10 @@ struct election {
 enum election_history {
     ELECTION_WAS_LEADER,     /* The node was the leader in the current term. */
     ELECTION_NEVER_FOLLOWED, /* The node has never followed another node. */
-    /* The node might have promised a leader not to vote for another node (a lease guarantee). */
+    /*
+     * The node might have promised a leader not to vote for anyone else. The leader's lease relies
+     * on such promises.
+     */
     ELECTION_MAY_HAVE_FOLLOWED,
 };
 
@@ -74,7 +80,7 @@ void election_allow_retry(struct election *election);
 /*
  * Handles a peer that is down, meaning that nothing is listening at its address. Returns true if
  * that peer is the leader and this node has scheduled a campaign before the election timeout. The
- * caller must then make the core forget the leader.
+ * caller must then call raft_forget_leader(), so that the Raft core no longer has a known leader.
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now);
@@ -86,7 +92,10 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now);
 
-/* Records that this node has promised its leader not to vote for another node before `until`. */
+/*
+ * Records a promise to the leader: this node will not vote for another node before the time
+ * `until`.
+ */
 void election_give_guarantee(struct election *election, struct ms_instant until);
 
 /*

@@ -1,7 +1,7 @@
 /*
- * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock,
- * because ticks stop while this process is suspended. By the clock, the other members would seem to
- * have been silent for that whole time.
+ * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock. If
+ * this process is suspended, ticks stop but the clock keeps running. The clock would thus make the
+ * other members seem silent for the length of the suspension.
  */
 #include "raftd/health.h"
 
@@ -17,15 +17,15 @@
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Number of election timeouts without a commit before the quorum is reported as stalled. This gives
- * a leader whose own disk is stalled enough time to transfer leadership, which avoids a false
- * report.
+ * Number of election timeouts without a commit before the quorum is reported as stalled. If only
+ * the leader's own disk is stalled, such a report would be false. The delay gives that leader
+ * enough time to transfer leadership first.
  */
 #define COMMIT_TIMEOUTS 3u
 
 /*
- * Updates log_stalled, and logs a message when the disk stalls or recovers. This check runs on
- * followers as well as on the leader, because a follower's clients also depend on the local disk.
+ * Updates log_stalled, and logs a message when the disk stalls or recovers. Followers run this
+ * check too, because a stalled disk also affects the clients of a follower.
  */
 static void check_disk(struct health *health, uint64_t waits_ms, bool has_storaged)
 {
@@ -33,8 +33,9 @@ static void check_disk(struct health *health, uint64_t waits_ms, bool has_storag
     const bool blamed_disk = health->log_stalled && health->restart_ticks == 0;
 
     /*
-     * Writes also wait while storaged restarts. Attribute delayed writes to the restart rather than
-     * to the disk, until one election timeout after storaged is back.
+     * A storaged restart also delays writes, and must not be mistaken for a stalled disk. Attribute
+     * any delay to the restart while storaged is down, and for one election timeout after it is
+     * back.
      */
     if (!has_storaged) {
         health->restart_ticks = health->election_ticks;
@@ -86,9 +87,10 @@ static bool awaits_majority(const struct health *health)
 }
 
 /*
- * Detects that too few voters are writing to disk to commit entries. The core does not notice this,
- * because voters with stalled disks still respond to heartbeats. The check looks for a commit index
- * that stands still, so heavy load does not trigger it.
+ * Detects that entries cannot be committed because too few voters are writing to disk. The Raft
+ * core does not notice this, because voters with stalled disks still respond to heartbeats. This
+ * check triggers only if the commit index stops advancing altogether. Heavy load merely slows
+ * commits down, so it does not trigger the check.
  */
 static void check_commit(struct health *health)
 {
@@ -151,8 +153,9 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
  * happen if the cluster was bootstrapped a second time. The second cluster reuses the same term
  * numbers, so comparing terms would not reveal the problem.
  *
- * Instead, this node records its commit index when it learns of a leader. A leader that has all
- * committed entries never returns a read index below the recorded index.
+ * Instead, this node records its own commit index when it learns of a leader, and compares it with
+ * the read indexes that the leader returns. A read index below the recorded index proves that the
+ * leader lacks committed entries.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {

@@ -17,8 +17,8 @@ struct peer_contact {
 
 struct health {
     /*
-     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
-     * fields. The pointers are borrowed.
+     * The fields in this group are inputs. The Raft node sets them once, and zeroes all other
+     * fields of the struct. The pointers are borrowed.
      */
     const struct ms_config *config;
     const struct peers_network *network;
@@ -28,7 +28,10 @@ struct health {
     uint64_t election_ticks;
 
     bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
-    /* Ticks for which pending writes are still attributed to a restart of storaged. */
+    /*
+     * Number of ticks left during which slow writes are blamed on a restart of storaged rather than
+     * on the disk.
+     */
     uint64_t restart_ticks;
     uint64_t silent_ticks; /* Ticks since the last message from the leader. */
     raft_index commit;     /* Commit index at the last tick. */
@@ -41,7 +44,7 @@ struct health {
     /* True if entries have been waiting too long to be committed, as counted by waiting_ticks. */
     bool quorum_stalled;
     raft_term leader_term; /* Term of the last known leader. */
-    /* This node's commit index at the time when it learned of the leader of leader_term. */
+    /* This node's commit index at the time when it first learned who leads term leader_term. */
     raft_index local_index_min;
     /*
      * Term of a leader whose log conflicts with entries that this node has applied, or 0 if there
@@ -53,9 +56,10 @@ struct health {
 };
 
 /*
- * Updates log_stalled and quorum_stalled, and makes the core forget a silent leader. log_pending_ms
- * is the age of the oldest unacknowledged log write. has_storaged is false while storaged is
- * restarting. Call it on every tick.
+ * Updates log_stalled and quorum_stalled. If the leader has stopped sending messages, also calls
+ * raft_forget_leader(), so that this node no longer has a known leader. log_pending_ms is the age
+ * of the oldest unacknowledged log write. has_storaged is false while storaged is restarting. Call
+ * this function on every tick.
  */
 void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms,
                  bool has_storaged);

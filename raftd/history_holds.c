@@ -16,8 +16,9 @@ void history_holds_init(struct history_holds *holds, node_id self,
     *holds = (struct history_holds){
         .self = self, .network = network, .metrics = metrics, .sent_revision = UINT64_MAX};
     /*
-     * After a raftd restart, the metrics page still holds the oldest revision that the peers need.
-     * Use that revision until the peers have had time to report again.
+     * Start with the oldest revision that the peers needed before raftd restarted. That revision
+     * survives the restart in the shared memory page for metrics. Use it until the peers have had
+     * time to report again.
      */
     holds->peers[0] =
         (struct peer_hold){.revision = ms_metrics_own_history_hold(metrics),
@@ -57,8 +58,8 @@ void history_holds_tick(struct history_holds *holds, const struct ms_conf_state 
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != holds->self) {
             /*
-             * A send failure is harmless. A needed revision is reported again periodically, and an
-             * outdated report expires on the peer.
+             * A send failure is harmless. While this member needs a revision to be kept, it repeats
+             * the report periodically. Once it no longer does, its last report expires on the peer.
              */
             (void)peers_network_send_control(holds->network, conf->members[i].id,
                                              PEERS_CONTROL_HISTORY_HOLD, report, sizeof(report));

@@ -166,8 +166,9 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 {
     if (transfer->removal_term == transfer->basic->term) {
         /*
-         * A transfer was already started in this term. Do not start another, because there might be
-         * no member that can take over and the removal would then never proceed.
+         * A leadership transfer was already tried in this term, so do not start another. If no
+         * member can take over, repeated attempts would block this leader's removal from the
+         * cluster forever.
          */
         return transfer->basic->lead_transferee != 0;
     }
@@ -220,8 +221,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
         /*
-         * Give up leadership, because this node's state has diverged. The node is still allowed to
-         * campaign later, because it might be the only reachable voter with the complete log.
+         * Give up leadership, because this node's key-value state has diverged. Do not forbid later
+         * campaigns, though. This node might be the only reachable voter with the complete log, in
+         * which case no other node could be elected.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
@@ -233,8 +235,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * This transfer was requested through the member service, which chose the target. Just
-         * resend MsgTimeoutNow. If memory is exhausted, the next tick tries again.
+         * A transfer is in progress that was requested through the member service. That service
+         * chose the target, so only MsgTimeoutNow needs to be resent here. If memory is exhausted,
+         * the next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

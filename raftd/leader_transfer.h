@@ -35,7 +35,7 @@ enum leader_transfer_reason {
 
 struct leader_transfer {
     /*
-     * The fields in this group are inputs, which the Raft node sets once. It zeroes all other
+     * The fields in this group are inputs. The Raft node sets them once and zeroes all other
      * fields. The pointers are borrowed.
      */
     const struct ms_config *config;
@@ -89,8 +89,9 @@ void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raf
 bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
- * Returns true if this leader's disk is full and a recent transfer attempt found no member with
- * more space. The leader is then unlikely to change, so retrying a rejected proposal is pointless.
+ * Returns true if this leader's disk is full and a recent attempt to transfer leadership found no
+ * member with more space. This node is then likely to remain the leader, so it would reject a
+ * retried proposal again.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

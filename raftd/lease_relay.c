@@ -1,6 +1,6 @@
 /*
  * The PEERS_CONTROL_LEASE_QUERY and PEERS_CONTROL_LEASE_TIME messages both consist of five
- * little-endian numbers. Every value is valid.
+ * little-endian numbers. The numbers need no validation, because any value is allowed.
  *
  *   offset  size  field of struct ms_lease_time
  *     0      8    request.client_id

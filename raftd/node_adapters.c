@@ -38,8 +38,9 @@ static bool is_established(void *ctx)
     struct raft_basic_status basic;
 
     /*
-     * Compare the terms too, because right after an election lead_since still refers to the
-     * previous leader. It is updated when the node processes the core's next Ready.
+     * Right after an election, lead_since still refers to the previous leader. That field is not
+     * updated until the node processes the core's next Ready. Compare the terms to detect this
+     * case.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&

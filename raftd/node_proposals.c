@@ -43,7 +43,7 @@ int raftd_node_handle_internal_proposal(struct raftd_node *node,
     }
     command = proposals_stage(&node->proposals, message->payload, message->payload_bytes);
     if (command == NULL) {
-        return MS_OK; /* Drop the command. storaged sends it again later. */
+        return MS_OK; /* Out of memory, so drop the command. storaged sends it again later. */
     }
     rc = cluster_version_check_command(&node->version, command, message->payload_bytes, node->now);
     memcpy(&proposal, message->body, sizeof(proposal));

@@ -148,9 +148,9 @@ static bool was_removed(const struct raftd_node *node)
 }
 
 /*
- * Returns true if the node is allowed to run with this data directory, which normally means that it
- * is a member or is still joining. A removed node is allowed to run only if raftd is being
- * restarted, so that it can finish its graceful shutdown.
+ * Returns true if the node is allowed to run with this data directory. Normally the node must be a
+ * member or still be joining. A removed node is not allowed to start, but its raftd is allowed to
+ * restart while the node is running. That exception lets the node finish its graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -167,8 +167,9 @@ static bool may_run(struct raftd_node *node)
     (void)raftd_node_fail(
         node, MS_EINVAL,
         "member %ju was removed from the cluster; to add it again, start it with a new data "
-        "directory and --join; if the removal left a single voter that cannot elect a leader, "
-        "start this member once with the current data directory and --join",
+        "directory and --join. If the removal left the cluster with one voter and that voter "
+        "cannot become leader, start this member once with its current data directory and "
+        "--join",
         (uintmax_t)node->config.id);
     return false;
 }
@@ -240,8 +241,9 @@ void raftd_node_stop_loading(struct raftd_node *node)
 /* ---- loading ---- */
 
 /*
- * Returns true if the terms of the entries are consistent with the entries already loaded and with
- * LOG_STATE.
+ * Returns true if the terms of `entries` fit the rest of the log. The first term must not be lower
+ * than the term of the preceding entry. If the entries reach the end of the log, the last term must
+ * be the one that storaged reported in LOG_STATE.
  */
 static bool is_contiguous(const struct raftd_node *node, const struct raft_slice *entries)
 {

@@ -20,8 +20,9 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
     lease->requester_id = requester_id;
     /*
      * Compute how long this node promises not to vote for another node after a heartbeat. The
-     * promise must end before the election timeout, which can be up to one tick short if a tick
-     * comes right after the heartbeat. Subtract that tick, and 1 ms for timer resolution.
+     * promise must end before the election timeout expires. That timeout is counted in ticks, so it
+     * expires almost one tick early if a tick comes right after the heartbeat. Subtract that tick,
+     * and 1 ms for timer resolution.
      */
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }

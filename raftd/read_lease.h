@@ -25,7 +25,10 @@
 #include "common/types.h"
 #include "raftd/core/raft.h"
 
-/* Maximum number of outstanding renewal requests. Responses to older requests are ignored. */
+/*
+ * Maximum number of outstanding requests to renew the leader lease. Responses to older requests are
+ * ignored.
+ */
 #define READ_LEASE_REQUESTS_MAX 16u
 
 struct read_lease_request {
@@ -76,9 +79,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
- * does not report which voters confirmed a lease renewal, so each pending renewal uses the shortest
- * promise from any voter.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. Each pending
+ * lease renewal relies only on the shortest promise that any voter has made. It cannot rely on a
+ * longer one, because the Raft core does not report which voters confirmed the renewal.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 
@@ -89,8 +92,8 @@ void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms)
 bool read_lease_handle_read_state(struct read_lease *lease, const struct raft_read_state *state);
 
 /*
- * Revokes the lease if the term changed, a leadership transfer began, or this node is not the
- * leader. Call it before sending any message from the core.
+ * Revokes the leader lease if the term changed, a leadership transfer began, or this node is not
+ * the leader. Call this function before sending any message from the Raft core.
  */
 void read_lease_update(struct read_lease *lease, const struct raft_basic_status *basic);
 

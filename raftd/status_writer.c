@@ -49,11 +49,13 @@ static enum ms_raft_role role_of(enum raft_state state)
 
 /*
  * Returns the commit index to publish on the status page. The page survives a restart of raftd and
- * storaged, after which every entry on disk up to this index is treated as committed.
+ * storaged. After such a restart, every entry on disk up to the published index is treated as
+ * committed.
  *
- * A follower's disk can still hold uncommitted entries that are about to be overwritten with the
- * leader's. A follower therefore publishes no index beyond the durable part of its current log. A
- * leader never overwrites its entries and needs no such limit.
+ * A follower's disk can still hold uncommitted entries that the leader's entries are about to
+ * replace. Those old entries must not be treated as committed. A follower therefore publishes an
+ * index only as far as its current log is durable. A leader never overwrites its entries and needs
+ * no such limit.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -62,8 +64,8 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
         return basic->commit;
     }
     /*
-     * Installing a snapshot replaces the whole log, but the commit index on the status page must
-     * not decrease.
+     * Never publish a lower commit index than before. The durable index can fall below the
+     * published index, because installing a snapshot replaces the whole log.
      */
     return inputs->durable_index > published ? inputs->durable_index : published;
 }
@@ -116,9 +118,9 @@ void status_writer_update(struct status_writer *status_writer,
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
      * A leader that is the only voter can serve reads without a ReadIndex request once it has seen
-     * all acknowledged writes. Committing an entry in its term covers the writes from before a
-     * restart. Applying the latest membership change covers the writes that former members
-     * acknowledged.
+     * all acknowledged writes. That takes two steps. It must commit an entry in its term, so that
+     * it has seen the writes from before a restart. It must also apply the latest membership
+     * change, so that it has seen the writes that former members acknowledged.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

@@ -36,11 +36,11 @@ struct status_writer_inputs {
     bool removed;
     uint32_t cluster_version;
     uint32_t max_cluster_version;
-    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    /* True if this node cannot store the entries up to cluster_commit because its disk is full. */
     bool lags_without_space;
-    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    /* The highest index that any member is known to have committed. */
     raft_index cluster_commit;
-    /* Highest index that any member is known to have committed. See struct ms_raft_status. */
+    /* The node has caught up once it has applied the log up to this index. */
     raft_index catch_up_index;
     /* Time since which no leader has been known. Ignored while there is a leader. */
     struct ms_instant leaderless_since;

@@ -40,7 +40,7 @@ static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share,
 }
 
 /*
- * Returns how many bytes the keys and their uncompacted history have grown by since startup, modulo
+ * Returns the growth of the keys and their uncompacted history since startup, in bytes, modulo
  * 2^64.
  */
 static uint64_t kept_bytes(const struct disk_budget *budget)
@@ -56,9 +56,9 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
  * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
  * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * The estimate is the engine's size minus the size of the compacted history. That difference
- * becomes too small when RocksDB reclaims some of the history by itself, so the highest value seen
- * is kept.
+ * The estimate is the engine's size minus the size of the compacted history. When RocksDB reclaims
+ * some of that history by itself, the engine shrinks but the amount subtracted does not, so the
+ * result is too small. needed_bytes therefore keeps the highest result seen.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -77,8 +77,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable disk space has reached the given multiple of the threshold that
- * triggers a manual RocksDB compaction.
+ * Returns true if the reclaimable disk space is at least `times` times a threshold. That threshold
+ * is the amount that triggers a manual RocksDB compaction.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -145,8 +145,8 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
 
         engine_stats(budget->options.engine, &stats);
         /*
-         * Add stats.reserve_bytes only for the WAL log store. The RocksDB log store leaves that
-         * amount free by itself.
+         * stats.reserve_bytes must also stay free. The RocksDB log store already keeps that much
+         * space free, so add the amount only for the WAL log store.
          */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
@@ -171,9 +171,9 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * The log has grown by at least the size of the entries applied. Use that size as a lower
-         * bound, because the RocksDB log store underestimates its own size while it is reclaiming
-         * space.
+         * Count at least the total size of the applied entries as log growth. The growth measured
+         * above can be too low, because the RocksDB log store underestimates its own size while it
+         * is reclaiming space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -267,9 +267,9 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * Do not pause writes while the log has nothing to compact, because that could deadlock.
-         * Only a log compaction ends the pause, and a compaction needs a newly applied entry.
-         * Committing that entry can require further log writes.
+         * The log has nothing to compact, so pausing writes could deadlock. The pause would end
+         * only after a log compaction. A compaction needs a newly applied entry. Committing that
+         * entry can require the very log writes that are paused.
          */
         return false;
     }
@@ -281,8 +281,8 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /*
-         * Raise the log's limit as the state grows, so that a workload that only adds data never
-         * causes writes to be paused.
+         * Raise the log size at which writes are paused, in proportion to the growth of the state.
+         * A workload that only adds data then never causes a pause.
          */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
@@ -298,8 +298,8 @@ void disk_budget_snapshot_started(struct disk_budget *budget)
 
     if (is_on_disk(budget)) {
         /*
-         * with an on-disk engine, snapshots are written only on request and free no disk space, so
-         * they are not tracked
+         * do not track the snapshot: with an on-disk engine, snapshots are written only on request
+         * and free no disk space
          */
         return;
     }
@@ -457,8 +457,9 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 
 /*
  * Returns how many bytes of MVCC history fit on disk with the memory engine. History gets only a
- * fraction of the space that the current keys leave free. The reason is that history is stored in
- * two snapshots, and that larger snapshots also let the Raft log grow larger.
+ * fraction of the space that the current keys leave free, because it takes up more disk space than
+ * its own size. It is stored in two snapshots, and larger snapshots also let the Raft log grow
+ * larger.
  */
 static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
 {
@@ -498,8 +499,9 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
                                             budget->dropped_at_finished_compaction);
     }
     /*
-     * If the engine is too large, lower the history limit by the excess. Wait until all compacted
-     * history is physically removed, because that history would otherwise count toward the excess.
+     * If the engine is nearly full, lower the history limit by the number of bytes above that
+     * threshold (`excess`). Do this only after all compacted history has been physically removed,
+     * because until then `excess` includes that history.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
         available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));

@@ -66,14 +66,14 @@
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual RocksDB compaction is due when compacted history occupies at least this many bytes and
- * makes up at least half of the engine's size.
+ * A manual RocksDB compaction is due when history that was already compacted still takes up at
+ * least this many bytes on disk. That history must also make up at least half of the engine's size.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * Writes are paused (a write stall) when a snapshot, a flush or a manual compaction is overdue.
- * Overdue means that disk usage has reached this multiple of the threshold at which the work was
- * due.
+ * A snapshot, a flush or a manual compaction becomes due when disk usage reaches a threshold. If
+ * usage reaches this factor times that threshold, the work is overdue, and writes are paused (a
+ * write stall).
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -93,13 +93,13 @@ struct disk_budget_options {
 };
 
 /*
- * Growth of the Raft log since the last flush, or since the start of the last snapshot, even if
- * that snapshot is still being written.
+ * Growth of the Raft log since the last flush or the last snapshot. A snapshot counts from the
+ * moment it is started, even if it is still being written.
  */
 struct disk_budget_log_growth {
     raft_index since;
     uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
-    uint64_t bytes;          /* log growth in bytes at the last measurement */
+    uint64_t bytes;          /* bytes by which the Raft log had grown when it was last measured */
     /* Applied index at the last measurement. */
     raft_index measured_at_index;
     uint64_t measured_at_bytes; /* total bytes applied (applier_bytes()) at the last measurement */
@@ -119,12 +119,10 @@ struct disk_budget_pending_snapshot {
      */
     uint64_t net_growth;
     uint64_t applied_bytes; /* total bytes applied (applier_bytes()) when the snapshot started */
-    /*
-     * bytes by which the Raft log had grown since the previous snapshot when this snapshot started
-     */
+    /* growth of the Raft log, in bytes, between the previous snapshot and the start of this one */
     uint64_t log_bytes;
     /*
-     * bytes by which the keys and their history had grown since startup when the snapshot started
+     * growth of the keys and their history, in bytes, between startup and the start of the snapshot
      */
     uint64_t kept_bytes;
     uint64_t history_bytes; /* bytes of MVCC history in the snapshot */
@@ -138,19 +136,26 @@ struct disk_budget {
     /* true if the newest snapshot is much smaller than its predecessor */
     bool newest_is_much_smaller;
     bool newest_content_known; /* true if the newest snapshot was written by this process */
-    /* value of net_growth_bytes() when the newest snapshot started */
+    /*
+     * net growth of the state (bytes applied minus bytes compacted; see net_growth_bytes()) at the
+     * time when the newest snapshot started
+     */
     uint64_t net_growth_at_newest;
     /*
-     * total bytes applied (applier_bytes()) when the newest snapshot started, or at initialization
+     * total bytes applied (applier_bytes()) at the start of the newest snapshot; until a snapshot
+     * starts, the total at initialization
      */
     uint64_t applied_at_newest;
     /*
-     * bytes by which the keys and their history had grown since startup when the newest snapshot
-     * started
+     * growth of the keys and their history, in bytes, between startup and the start of the newest
+     * snapshot
      */
     uint64_t kept_at_newest;
     uint64_t history_in_newest; /* bytes of history in the newest snapshot */
-    /* Bytes by which the MVCC history in the newest snapshot exceeds the history limit. */
+    /*
+     * Size of the MVCC history in the newest snapshot, counting only the bytes above the history
+     * size limit.
+     */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
     /* Log growth, in bytes, at which a snapshot or flush is due. */
@@ -177,8 +182,8 @@ struct disk_budget {
     uint64_t net_growth_peak;
     bool compacting; /* true while a manual compaction is running */
     /*
-     * total bytes that history compaction had removed when the last completed manual RocksDB
-     * compaction started
+     * total bytes removed by history compaction, as measured at the start of a manual RocksDB
+     * compaction; refers to the last such compaction that completed
      */
     uint64_t dropped_at_finished_compaction;
     /*
@@ -221,9 +226,9 @@ bool disk_budget_compaction_is_overdue(const struct disk_budget *budget);
 bool disk_budget_has_shrunk(const struct disk_budget *budget);
 
 /*
- * Returns true if data has been deleted, so that the snapshot on disk is probably much larger than
- * the current state. Such a snapshot should be replaced, because followers would otherwise still
- * receive the oversized file.
+ * Returns true if deletes have probably made the current state much smaller than the snapshot on
+ * disk. Such a snapshot should be replaced, because followers would otherwise still receive the
+ * oversized file.
  */
 bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
                                     const struct snapshot_file *newest);

@@ -53,7 +53,7 @@ static void propose(struct history_compactor *compactor, const struct retention_
     ms_command_encode(&command, encoded);
     if (!applier_send(compactor->applier, MS_IPC_INTERNAL_PROPOSAL, &proposal, encoded,
                       sizeof(encoded))) {
-        return; /* a later call proposes the compaction again */
+        return; /* the proposal was not sent; a later call proposes the compaction again */
     }
     if (decision.is_forced && decision.revision > compactor->proposed_revision) {
         report_forced(compactor, input, decision.revision);

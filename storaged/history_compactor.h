@@ -15,8 +15,8 @@
 
 /*
  * Limit on the MVCC history while a follower is out of disk space. Less history makes snapshots
- * smaller, so that a snapshot is more likely to fit on the follower's disk. The follower has
- * stopped applying entries and cannot propose the compaction itself.
+ * smaller, so that a snapshot is more likely to fit on the follower's disk. The follower cannot
+ * propose this compaction itself, because it has stopped applying entries.
  */
 #define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 /* Time after which a proposed compaction is considered lost if it has not been applied. */
@@ -47,7 +47,7 @@ struct history_compactor {
     struct ms_instant retry_at;
     struct ms_instant decide_at;
     struct ms_instant log_at;
-    /* size of the MVCC history at the last check for a due compaction */
+    /* size of the MVCC history when the compactor last checked whether a compaction was due */
     uint64_t bytes_at_decision;
 };
 

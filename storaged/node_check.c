@@ -24,8 +24,9 @@
 #include "storaged/node_private.h"
 
 /*
- * The interval between two state checks is at least this many times the CPU time that the slowest
- * member needed to hash its state.
+ * Limits the CPU time spent on state checks, in which the members compare hashes of their states.
+ * The interval between two checks is at least PAUSE_FACTOR times the CPU time that the slowest
+ * member needed to compute its hash.
  */
 #define PAUSE_FACTOR 50
 
@@ -255,8 +256,9 @@ bool node_check_owes_alarm(const struct store_node *node)
 }
 
 /*
- * Proposes a state check if one is due and this member has caught up with the log. Only the leader
- * proposes periodic checks, but any member can propose a check that it needs.
+ * Proposes a state check (a comparison of the members' state hashes) if one is due and this member
+ * has caught up with the log. Only the leader proposes periodic checks. Any member can propose an
+ * extra check when its own state needs checking.
  *
  * A check interval of 0 disables checks, except for those that a member needs to finish its repair.
  */
@@ -288,8 +290,8 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
         const size_t self = ms_check_find(&begin, node->options.config->id);
 
         /*
-         * A quarantined member already knows that its state has diverged, and does not report a
-         * hash. It sets this flag instead to raise its CORRUPT alarm.
+         * If this member already knows that its state has diverged (it is quarantined), it reports
+         * no hash. Instead, it sets MS_CHECK_DIVERGED, which raises its CORRUPT alarm.
          */
         if (is_quarantined && self < begin.count) {
             begin.members[self].flags |= MS_CHECK_DIVERGED;
@@ -351,9 +353,10 @@ static void act_on_decision(struct store_node *node)
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
             /*
-             * This member was repaired from another member's snapshot, so its hash is marked as not
-             * being independent evidence (is_copy). Keep that mark until the hash has been reported
-             * and the alarm is cleared.
+             * This member was repaired from another member's snapshot. Its hash is therefore marked
+             * as a copy (is_copy), which does not count as independent evidence of the correct
+             * state. Keep that mark until the member has reported the hash and its alarm is
+             * cleared.
              */
             return;
         }
@@ -398,7 +401,9 @@ static void publish_alarms(struct store_node *node)
     if (latest->disputed && !check->is_disputed) {
         log_dispute(latest);
     } else if (!latest->disputed && diverged == 0 && check->has_alarms) {
-        ms_log_plain(MS_LOG_INFO, "the CORRUPT alarms of the state check are cleared");
+        ms_log_plain(MS_LOG_INFO,
+                     "the CORRUPT alarms of the state check are cleared: no member is considered "
+                     "diverged anymore");
     }
     check->is_disputed = latest->disputed;
     check->has_alarms = latest->disputed || diverged > 0;

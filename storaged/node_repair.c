@@ -45,16 +45,18 @@ static void store_quarantine(struct store_node *node)
 
     if (quarantine_store(node->options.config, &node->parts.quarantine, &err) != MS_OK) {
         /*
-         * Continue despite the error: this process still enforces the quarantine. After a restart,
-         * the quarantine is lost until the next state check detects the divergence again.
+         * Continue although the quarantine was not saved to disk. This process still enforces the
+         * quarantine, so the diverged member serves no clients. A restart would lift the quarantine
+         * until the next state check detects the divergence again.
          */
         ms_log_err(MS_LOG_ERROR, "cannot record the quarantine", &err);
     }
 }
 
 /*
- * Marks the step that saves the diverged state for the operator as finished, even if it failed. The
- * repair can continue without the copy, because the majority has the correct data.
+ * Ends the repair step that saves a copy of the diverged state for the operator. The step counts as
+ * finished even if it failed. The repair does not need the copy, because the majority has the
+ * correct data.
  */
 static void end_keeping(struct store_node *node)
 {
@@ -97,8 +99,10 @@ void node_repair_keep_disputed(struct store_node *node)
     if ((check->latest.disputed || check->decision.has_conflict) &&
         !node->parts.quarantine.is_active && !node->repair.thread.busy &&
         node->repair.kept_index != applied) {
-        ms_log_plain(MS_LOG_WARN, "this member's state is disputed and is about to be replaced by "
-                                  "the leader's snapshot; keeping it in " NODE_DIR_DIVERGED);
+        ms_log_plain(
+            MS_LOG_WARN,
+            "the members disagree on the correct state, and the leader's snapshot is "
+            "about to replace this member's state; saving a copy of the old state in " NODE_DIR_DIVERGED);
         node->repair.kept_index = applied;
         start_keeping(node);
     }
@@ -115,8 +119,9 @@ void node_repair_collect(struct store_node *node)
 /* ---- the leader's snapshot ---- */
 
 /*
- * Makes the repair wait for a leader's snapshot with an index above this member's applied index. A
- * snapshot with a lower index could be mistaken for one of this member's own snapshots.
+ * Makes the repair wait until the leader sends a snapshot whose index is above this member's
+ * applied index. A snapshot with a lower index could be mistaken for one of this member's own
+ * snapshots.
  *
  * Also requests a state check. The check adds an entry to the log, so that even an idle leader
  * reaches the required index.
@@ -144,10 +149,10 @@ bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *
 }
 
 /*
- * Restarts storaged if corruption was found while writing a snapshot. The next storaged rebuilds a
- * memory engine from the last snapshot and the log, or repairs an on-disk engine. If an on-disk
- * engine cannot be repaired, there is no restart, and the engine keeps serving what it can still
- * read.
+ * Restarts storaged if corruption was found while writing a snapshot. With the memory engine, the
+ * next storaged rebuilds the state from the last snapshot and the log. With an on-disk engine, it
+ * repairs the state. If such a repair is impossible, storaged is not restarted, and the engine
+ * keeps serving what it can still read.
  */
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
@@ -165,8 +170,9 @@ static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 }
 
 /*
- * Records the leader's snapshot in the quarantine file and makes storaged exit. The next storaged
- * process installs the snapshot.
+ * Records which snapshot from the leader will repair this member's diverged state, and makes
+ * storaged exit. The record is kept in the quarantine file (recovery/quarantine.h). The next
+ * storaged process installs the snapshot.
  */
 static int restart_from(struct store_node *node, const struct snapshot_file *file,
                         struct ms_err *err)
@@ -187,8 +193,8 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
         return MS_OK;
     }
     /*
-     * The supervisor treats this exit code as a crash. After a crash, the apids release the
-     * diverged state.
+     * Exit with a code that the supervisor treats as a crash. This is deliberate: after a storaged
+     * crash, the apids release the diverged state.
      */
     return node_fail(node, MS_EXIT_INTERNAL,
                      ms_err_set(err, MS_ECORRUPT, 0,
@@ -202,9 +208,10 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /*
  * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
  *
- * A CORRUPT alarm does not count if this member has already been repaired, or if the state check
- * could not decide which state is correct. Only another state check can clear such an alarm, and a
- * lagging member may first need a snapshot from this member to take part.
+ * This member may send snapshots despite a CORRUPT alarm in two cases: it has already been
+ * repaired, or the state check could not decide which state is correct. Only another state check
+ * can clear the alarm in these cases. A lagging member may need a snapshot from this member before
+ * it can take part in that check.
  *
  * The snapshot cannot bias that check, because the hash of a member that has just received a
  * snapshot does not count as evidence (see apply/state_check.h).

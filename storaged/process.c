@@ -193,9 +193,9 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. A disk error is fatal when the node is first started,
- * so that the operator must act. When only storaged is being restarted, a disk error leads to
- * another restart.
+ * Returns the exit code for a failed startup. If the whole node is starting, a disk error is fatal,
+ * and the operator must act. If only storaged is being restarted, a disk error leads to another
+ * restart.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {
@@ -352,7 +352,11 @@ int storaged_process_run(struct ms_worker *worker)
         process.exit_status = startup_exit_code(rc, ms_worker_identity(worker)->previous_end);
     }
     uv_walk(&process.loop, close_handle, NULL);
-    do { /* close all handles; the first uv_run() may return early because of uv_stop() */
+    /*
+     * run the loop until all handles are closed; an earlier uv_stop() can make the first uv_run()
+     * return too soon
+     */
+    do {
         (void)uv_run(&process.loop, UV_RUN_DEFAULT);
     } while (uv_loop_alive(&process.loop) != 0);
     (void)uv_loop_close(&process.loop);

@@ -63,8 +63,9 @@ static uint64_t forced_revision(const struct retention_input *input)
     uint64_t required;
 
     /*
-     * When the store is full, compact all history. A follower does so only if the history is large
-     * enough to matter, because the compaction removes history on every member.
+     * When this member's store is full, compact all history. The compaction affects every member,
+     * not only this one. A follower therefore requests it only if the history takes at least
+     * RETENTION_FOLLOWER_BYTES_MIN.
      */
     if (input->is_full &&
         (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {

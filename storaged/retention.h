@@ -24,8 +24,8 @@
 #include "storaged/apply/history_size.h"
 
 /*
- * Minimum retention period. It gives each member time to tell the leader which old revisions its
- * readers still need, before the leader compacts them.
+ * Minimum retention period. Before the leader compacts old revisions, each member needs this time
+ * to report which of them its readers still need.
  */
 #define RETENTION_MIN_MS 500
 /*
@@ -34,8 +34,8 @@
  */
 #define RETENTION_SAMPLES 512
 /*
- * A follower that is out of space requests compaction of all history only if the history takes at
- * least this many bytes.
+ * Minimum history size for a follower that is out of space to request compaction of all history.
+ * The compaction removes history on every member, so it is not worthwhile for a smaller history.
  */
 #define RETENTION_FOLLOWER_BYTES_MIN (UINT64_C(1) << 20)
 

@@ -14,8 +14,9 @@
 #include "storaged/node_private.h"
 
 /*
- * On a full disk, writes are stalled instead of rejected if clients have overwritten or deleted at
- * least this many bytes since the last rejection. Compaction is then likely to free space.
+ * Decides whether a full disk makes writes wait or fail. Writes wait if clients have overwritten or
+ * deleted at least this many bytes since writes were last rejected, because compaction is then
+ * likely to free space. Otherwise writes are rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -51,9 +52,9 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
 }
 
 /*
- * Tells the apid workers to reject new leases while the memory budget's lease limit is reached. The
- * limit cannot be enforced when an entry is applied: it can differ between nodes, and all nodes
- * must apply an entry in the same way.
+ * Tells the apid workers to reject new leases while this node holds as many leases as its memory
+ * budget allows. The state machine cannot enforce this limit, because the limit can differ between
+ * nodes and all nodes must apply an entry in the same way.
  */
 static void update_lease_rejects(struct store_node *node)
 {
@@ -81,8 +82,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if a full disk should stall writes rather than reject them. If the disk is not full
- * yet, the result applies if it fills up before the next call.
+ * Returns true if a full disk should stall writes rather than reject them. While the disk still has
+ * space, the function decides in advance, in case the disk fills up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

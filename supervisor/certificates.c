@@ -22,9 +22,9 @@
 #define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
 
 /*
- * Expiry warnings start when a fifth of a certificate's validity period is left, or 30 days if that
- * is less. Renewal tools typically renew when a third is left, so a warning means that renewal is
- * overdue.
+ * Expiry warnings start 30 days before a certificate expires, or when a fifth of its validity
+ * period is left, whichever comes later. Renewal tools typically renew when a third is left, so a
+ * warning means that renewal is overdue.
  */
 #define WARN_SHARE       5
 #define WARN_AHEAD_MAX_S (INT64_C(30) * 24 * 3600)
@@ -32,7 +32,7 @@
 
 static const struct ms_control_empty empty;
 
-/* Reads and parses the files. May run on any thread. */
+/* Reads and parses the TLS files that `settings` names. May run on any thread. */
 static void load_files(const struct ms_tls_settings *settings, struct certificates_load *out)
 {
     SSL_CTX *context;

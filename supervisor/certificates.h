@@ -36,17 +36,17 @@ struct certificates_poll {
     uint64_t generation;  /* Value of certificates.generation when the check started. */
     uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */
     /*
-     * True if this check should load the files, provided that they are unchanged since the previous
-     * check.
+     * True if the files need to be loaded. This check loads them only if they are stable, meaning
+     * that they have not changed again since the previous check.
      */
     bool may_load;
-    bool has_loaded; /* True if this check tried to load the files. The result is in `load`. */
+    bool has_loaded; /* True if loading the files was attempted. The result is in `load`. */
     struct certificates_load load;
 };
 
 /* The TLS files of one kind of connection. */
 struct certificates {
-    enum ms_role role; /* The workers of this role receive the bundle. */
+    enum ms_role role; /* Role of the workers that use these TLS files. */
     /* For each TLS file except the private key, the gauge that reports its expiry time. */
     const enum ms_metric *expiry_metrics;
     struct worker_table *workers;
@@ -74,19 +74,23 @@ void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
                            struct worker_table *workers, struct ms_metrics *metrics);
 
 /*
- * Loads the files that `config` names, sends them to the running workers, and watches them from now
- * on. Does nothing if `config` disables TLS. If the files are unusable, returns an error and keeps
- * the previous files in service. The new files are then loaded as soon as they become usable.
+ * Loads the TLS files that `config` names, sends them to the running workers, and watches the files
+ * for changes from now on. Does nothing if `config` disables TLS. If the files are unusable,
+ * returns an error and keeps using the previous files. The new files are then loaded as soon as
+ * they become usable.
  */
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
                            struct ms_err *err);
 
-/* Returns true if the files in service require the other side to present a certificate. */
+/*
+ * Returns true if the TLS files currently in use require the other side of a connection to present
+ * a certificate.
+ */
 bool certificates_authenticate(const struct certificates *certificates);
 
 /*
- * Sends the bundle in service to a worker that is starting, if the worker's role needs it. Returns
- * the errors of ms_control_send().
+ * Sends the TLS files that are currently in use to a worker that is starting, if the worker's role
+ * needs them. Returns the errors of ms_control_send().
  */
 int certificates_send(const struct certificates *certificates, const struct worker *worker,
                       struct ms_err *err);

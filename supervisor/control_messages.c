@@ -2,8 +2,8 @@
  * Receives and handles the messages that workers send on their control sockets.
  *
  * The supervisor does not trust workers, and kills and restarts any worker that sends an invalid
- * message. A message must fit the worker's role and state. A worker is allowed to report on another
- * worker only if the two share an IPC link.
+ * message. A message must fit the worker's role and state. A worker may report a protocol violation
+ * by another worker only if the two share an IPC link.
  */
 #include <string.h>
 #include <unistd.h>
@@ -230,8 +230,8 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_STORED_FD:
     case MS_CONTROL_TLS_BUNDLE:
         /*
-         * Only the supervisor sends these message types, so ms_control_receive() has already
-         * rejected them.
+         * Not reached. Only the supervisor may send these message types, so ms_control_receive()
+         * rejects them if they come from a worker.
          */
         break;
     }
@@ -255,9 +255,9 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * Keep reading after the first connection reset, because the worker's final messages
-             * are still readable. The kernel reports one reset if the worker died with unread
-             * messages on its own socket.
+             * Keep reading after the first connection reset. The kernel reports a reset once if the
+             * worker died without reading all messages that were sent to it. The messages that the
+             * worker sent before it died are still readable after that.
              */
             reset_seen = true;
             continue;

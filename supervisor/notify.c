@@ -22,7 +22,7 @@
 /* Whether send_state() waits when the service manager's socket is full. */
 enum urgency {
     BEST_EFFORT, /* send_state() never waits. */
-    REQUIRED,    /* send_state() waits for up to REQUIRED_TIMEOUT_S seconds. */
+    REQUIRED,    /* send_state() waits at most REQUIRED_TIMEOUT_S seconds. */
 };
 
 /*

@@ -5,7 +5,7 @@
  * test's node is down.
  *
  * The reservation is an abstract Unix socket that is named after the port. Other tests skip a port
- * whose name is taken. The kernel releases the name when the process exits.
+ * if a socket with that name already exists. The kernel releases the name when the process exits.
  */
 #ifndef METASTORE_TESTS_FREE_PORT_H
 #define METASTORE_TESTS_FREE_PORT_H

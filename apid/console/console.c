@@ -17,9 +17,9 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
 
 /*
  * Content-Security-Policy of the console. It keeps untrusted keys and values from becoming markup
- * or code, even if a console script has a bug. Under this policy, the browser accepts markup or
- * code from a script only as a Trusted Types object. The policy lets no script create such an
- * object.
+ * or code, even if a console script has a bug. The policy requires scripts to pass all markup or
+ * code to the browser as Trusted Types objects. It also forbids creating such objects, so scripts
+ * cannot insert markup or code at all.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

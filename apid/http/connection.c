@@ -38,7 +38,8 @@ enum http_phase http_connection_phase(const struct http_connection *connection)
         return HTTP_ARRIVING;
     }
     if (!h2o_socket_is_reading(connection->socket)) {
-        return HTTP_RESPONDING; /* libh2o stops reading once a request is complete. */
+        /* A complete request has arrived, because that is when libh2o stops reading. */
+        return HTTP_RESPONDING;
     }
     return connection->socket->input->size > 0 ? HTTP_ARRIVING : HTTP_IDLE;
 }

@@ -131,8 +131,9 @@ enum http_stream_share {
  * Checks whether the connection can accept another long-lived call, and if so, extends its send
  * timeout. Call this function once, after http_stream().
  *
- * Returns false if the connection already uses `share` eighths of its stream limit or memory limit.
- * The caller must then reject the call.
+ * Returns false if the connection is too full, in which case the caller must reject the call. The
+ * connection is too full once it uses the fraction `share`/8 of its stream limit or its memory
+ * limit.
  */
 bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
 

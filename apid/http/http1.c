@@ -153,7 +153,8 @@ static void track(struct http1_exchange *exchange)
 
 /*
  * Keeps reading from the socket while a request is being handled. New data goes into a separate
- * buffer. The request points into the original buffer, which could move if it grew.
+ * buffer, because growing the original buffer could move it and invalidate the request's pointers
+ * into it.
  */
 static void start_read_ahead(struct http1_exchange *exchange, h2o_socket_cb on_read)
 {
@@ -399,8 +400,8 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
     }
     if (!exchange->is_sending) {
         /*
-         * Only one write may be active at a time. If a write is already active, on_proceed() ends
-         * the request instead.
+         * End the request now, since no write is active. Only one write may be active at a time, so
+         * during a write this step is left to on_proceed().
          */
         h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
@@ -520,8 +521,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * Check first whether a request is being handled. http_connection_phase() assumes that the
-     * socket is not read during that time, but apid keeps reading it.
+     * Do not call http_connection_phase() while a request is being handled. That function assumes
+     * that the socket is not read during a request, but apid keeps reading it.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -531,7 +532,7 @@ static void reject(h2o_req_t *request, int status)
 {
     h2o_socket_read_stop(connection_of(request)->socket);
     if (request->version == 0) {
-        /* The request line has not been parsed yet. */
+        /* The request line has not been parsed yet, so the request has no path. Use "/". */
         request->input.path = h2o_iovec_init(H2O_STRLIT("/"));
     }
     /* on_setup_ostream() supplies the response body. */
@@ -570,8 +571,8 @@ static void check_all(struct http_server *server, struct http_usage *usage)
  * Rejects an incomplete request with 503 to free memory, if the request exceeds both the size and
  * the age given in `ctx` (a struct http_usage).
  *
- * libh2o calls this function for each request until it returns nonzero. It returns nonzero once
- * total memory usage is within the limit.
+ * libh2o calls this function for each request. Once total memory usage is within the limit, the
+ * function returns nonzero, which stops the iteration.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {

@@ -410,8 +410,9 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
     /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
-     * Raise libnghttp2's limit on queued acknowledgments. At that limit, libnghttp2 would close the
-     * connection without sending a GOAWAY. http2_charge() limits floods of acknowledgments instead.
+     * Raise libnghttp2's limit on queued acknowledgments, because libnghttp2 enforces it by closing
+     * the connection without a GOAWAY. Floods of acknowledgments are limited by http2_charge()
+     * instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
     /*

@@ -81,7 +81,8 @@ struct http2_stream {
     struct request_text target;
     struct h2_header_check header_check;
     size_t header_bytes;
-    size_t held_bytes; /* The part of the connection's header_bytes total that this stream uses. */
+    /* Number of bytes that this stream contributes to the connection's header_bytes total. */
+    size_t held_bytes;
     bool has_headers;
 
     char *body; /* Body data that was received but not yet consumed, or NULL. */
@@ -90,7 +91,10 @@ struct http2_stream {
     uint64_t received_bytes; /* Total number of body bytes received. */
     /* Size of the flow control window update that is being withheld from the client. */
     size_t deferred_window_bytes;
-    /* Body bytes that the API front end still buffers; see http_set_retained_bytes(). */
+    /*
+     * Bytes of the request body that the request's handler has received and still buffers; see
+     * http_set_retained_bytes().
+     */
     size_t retained_bytes;
     /* Number of bytes that this stream contributes to the connection's unread_bytes total. */
     size_t unread_bytes;

@@ -34,8 +34,8 @@
 #define BODY_CAPACITY_START 1024
 
 /*
- * A streaming call receives no flow control window updates while more than this many bytes of its
- * response are unsent.
+ * Limit on the unsent response bytes of a streaming call. Above this limit, the server sends the
+ * client no flow control window updates for that call.
  */
 #define UNREAD_BYTES_MAX (64 << 10)
 /*
@@ -44,8 +44,8 @@
  */
 #define UNREAD_RESPONSES_MAX (1 << 20)
 /*
- * While a connection's request bodies exceed this size, only the oldest incomplete body receives
- * window updates.
+ * Limit on the total size of a connection's request bodies. Above this limit, only the stream with
+ * the oldest incomplete body gets HTTP/2 window updates, which allow the client to send more.
  */
 #define BODIES_BYTES_MAX (16 << 20)
 

@@ -90,7 +90,9 @@ void http_negotiate(struct http_connection *connection)
     if (connection->tls != NULL) {
         struct sockaddr_storage address;
 
-        /* Make libh2o cache the address for the log. It is unavailable once the client has reset.
+        /*
+         * Make libh2o cache the client's address now, for later log messages. The address can no
+         * longer be queried once the client has reset the connection.
          */
         (void)h2o_socket_getpeername(connection->socket, (struct sockaddr *)&address);
         h2o_socket_ssl_handshake(connection->socket, connection->tls, NULL, on_handshake);

@@ -41,7 +41,10 @@ struct http_options {
      * ms_allowed_hosts_match()), or NULL to allow all. Its content may change between requests.
      */
     const char *allowed_hosts;
-    /* If true, connections of that kind use TLS. Call http_use_tls() before listening for them. */
+    /*
+     * Whether API connections and monitoring connections use TLS. If a flag is true, call
+     * http_use_tls() before listening for those connections.
+     */
     bool api_uses_tls;
     bool monitoring_uses_tls;
     /*

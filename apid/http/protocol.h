@@ -37,9 +37,9 @@ struct http_usage {
     size_t held_bytes;
     size_t holders; /* Number of connections whose requests use memory. */
     /*
-     * If held_bytes exceeds max_bytes, incomplete requests are rejected to free memory. A request
-     * is rejected only if it is at least min_age_ms old and its connection uses more than
-     * share_bytes.
+     * Limit on the memory that requests use (held_bytes). Above this limit, incomplete requests are
+     * rejected to free memory. A request is rejected only if it is at least min_age_ms old and its
+     * connection uses more than share_bytes.
      */
     size_t max_bytes;
     size_t share_bytes;
@@ -67,7 +67,8 @@ struct http_protocol {
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
     /*
      * Returns true if the connection can accept another long-lived call; see
-     * http_admit_long_lived(). NULL for a protocol in which one call cannot delay other calls.
+     * http_admit_long_lived(). This callback is NULL if the protocol never lets one call delay
+     * other calls.
      */
     bool (*admit)(struct http_exchange *exchange, unsigned eighths);
     /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
@@ -81,8 +82,8 @@ struct http_protocol {
     /* Enforces the timeouts of all the protocol's connections, and adds their memory to `usage`. */
     void (*check_all)(struct http_server *server, struct http_usage *usage);
     /*
-     * Rejects incomplete requests according to the limits in `usage`, and subtracts the freed
-     * memory from `usage`.
+     * Frees memory by rejecting requests that have not fully arrived. The limits in `usage`
+     * determine which requests are rejected. Subtracts the freed memory from the totals in `usage`.
      */
     void (*evict)(struct http_server *server, struct http_usage *usage);
 };

@@ -46,8 +46,8 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
         node = ms_queue_next(&server->connections, node);
         if (connection->has_tls_alert && h2o_socket_is_reading(connection->socket)) {
             /*
-             * libh2o does not treat a TLS alert as the end of input, and would buffer all later
-             * data.
+             * Shut down the socket after a TLS alert. libh2o does not treat the alert as the end of
+             * input, so it would otherwise buffer all later data.
              */
             (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RDWR);
         }

@@ -24,8 +24,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .outage = store_outage(rest->store),
         .memory_full = store.is_full && in_memory,
         /*
-         * With RocksDB, a full store means a full disk. The log_full field reports that condition,
-         * as it does for a full Raft log.
+         * Report a full RocksDB store as log_full. A full RocksDB store and a full Raft log both
+         * mean that the disk is full, so they share this field.
          */
         .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,

@@ -142,7 +142,8 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
 
 /*
  * Builds the store operation for a REST write: a put, or a delete of all keys with a prefix. Stores
- * the range of affected keys in *range. For a PATCH request, only *range is used.
+ * the range of affected keys in *range. For a PATCH request, the caller needs only *range, and
+ * builds the operations separately.
  */
 static void prepare_op(const struct call *call, struct ms_key_range *range, struct ms_op *out)
 {

@@ -55,9 +55,9 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if this node holds a valid leader lease. The lease must have been valid when the
- * commit index in `status` was read. Checking it against the current time is enough, because
- * `status` was read earlier.
+ * Returns true if this node held a valid leader lease when `status` and its commit index were read.
+ * The function compares the end of the lease with the current time. That is enough, because a lease
+ * that has not ended now had not ended at that earlier time either.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -82,8 +82,9 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     if (is_sole_voter(&status) && status.member_count <= 1) {
         /*
          * This node is the only member, and it applies each write before acknowledging it. The read
-         * therefore need not wait for the commit index. It waits only for barrier->floor, in case
-         * the store is being rebuilt.
+         * therefore need not wait for the commit index. The store might be in the middle of a
+         * rebuild, however, so the read still waits until the minimum index that storaged set
+         * (barrier->floor) is applied.
          */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -296,8 +297,9 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * The reads that were waiting for an index to be applied must now wait for the store to reopen.
-     * For simplicity, their required index is computed again at that point.
+     * Some reads were waiting for a log index to be applied. Make them wait for the store to reopen
+     * instead. For simplicity, the index that each read needs is computed again when the store
+     * reopens.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

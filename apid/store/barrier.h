@@ -25,14 +25,17 @@
 #include "common/queue.h"
 #include "common/types.h"
 
-/* A queued read, embedded in the caller's request. Remove it from the barrier before freeing it. */
+/*
+ * A read that is queued until the store is ready to serve it. This struct is embedded in the
+ * caller's request, and must be removed from the queue before it is freed.
+ */
 struct barrier_read {
     struct ms_queue_node node;
     /* the read can run once this Raft index has been applied; set as soon as the index is known */
     raft_index index;
     /*
-     * if not 0, the read waits until this Raft index is applied, and needs no ReadIndex; see
-     * barrier_check_from()
+     * if not 0, a Raft index that the caller supplied: the read waits until that index is applied,
+     * instead of sending a ReadIndex request; see barrier_check_from()
      */
     raft_index from;
     bool serializable;
@@ -67,8 +70,9 @@ struct barrier_port {
     bool (*has_budget)(void *ctx);
     /*
      * serve() performs the read `op`, and reject() fails it with an enum ms_reject_reason. The
-     * barrier removes the read from its queues before either call. If store_waits is true, serve()
-     * must pass op->index to storaged, which waits until that index is applied.
+     * barrier removes the read from its queues before either call. If storaged performs the reads
+     * (store_waits is true), serve() must pass op->index to storaged. storaged then waits until
+     * that index is applied.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -111,15 +115,17 @@ void barrier_init(struct barrier *barrier, const struct barrier_port *port, enum
  * Returns what a new read must wait for, or BARRIER_NOW if the read is safe now. For BARRIER_NOW
  * and BARRIER_FOR_APPLIED, sets *index to the applied index that the read requires.
  *
- * This function ignores the limit on bytes read per event loop iteration. If that limit has been
- * reached, the caller must treat BARRIER_NOW as BARRIER_FOR_APPLIED.
+ * This function does not check the limit on bytes read per event loop iteration. If that limit has
+ * been reached, the caller must queue even a BARRIER_NOW read, as if the result were
+ * BARRIER_FOR_APPLIED.
  */
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index);
 
 /*
  * Like barrier_check(), for a read that needs no ReadIndex request. The read must wait until the
- * applied index reaches `from`. It must also wait for barrier->floor, so that a rebuilt store never
- * returns older data than earlier reads did.
+ * applied index reaches `from`. The applied index must also reach barrier->floor, the minimum that
+ * storaged set when it opened the store. That minimum keeps a rebuilt store from returning older
+ * data than earlier reads did.
  */
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 
@@ -158,8 +164,9 @@ void barrier_on_raft_replaced(struct barrier *barrier);
 void barrier_on_store_replaced(struct barrier *barrier);
 
 /*
- * Marks the store as readable and releases the reads that were waiting for it to open. is_new is
- * true if the store was replaced. In that case, `floor` becomes the index that reads must wait for.
+ * Marks the store as readable, and releases the reads that were waiting for the store to open. Pass
+ * true for is_new if this store replaces the previous one. Reads then wait until the new store has
+ * applied the log up to index `floor`.
  */
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new);
 

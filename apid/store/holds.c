@@ -10,7 +10,10 @@
 
 #include <sys/param.h>
 
-/* Interval for recomputing the oldest revision that reads need, while any read needs one. */
+/*
+ * Interval for recomputing the oldest revision that reads still need. The recomputation runs only
+ * while some read needs a revision to be kept.
+ */
 #define REFRESH_MS 250
 
 static uint64_t storaged_metric(const struct store *store, enum ms_metric metric)

@@ -138,7 +138,10 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 
 bool inflight_rejected(struct inflight_op *op)
 {
-    /* count the rejection only if a sent copy of the operation is still outstanding */
+    /*
+     * an operation may be sent several times; ignore the rejection if every sent copy has already
+     * been rejected
+     */
     if (op->copies > 0) {
         op->copies--;
         return op->copies == 0;

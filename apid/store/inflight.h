@@ -5,8 +5,9 @@
  * an operation when its result arrives. It also provides the ack watermark, which is the lowest
  * pending sequence number. It does no I/O.
  *
- * A resent operation keeps its sequence number. Each copy can be lost or rejected independently, so
- * the operation counts as rejected only when every copy has been rejected.
+ * A resent operation keeps its sequence number. Each attempt to send the operation can be lost or
+ * rejected independently, so the operation counts as rejected only when every attempt has been
+ * rejected.
  */
 #ifndef METASTORE_APID_STORE_INFLIGHT_H
 #define METASTORE_APID_STORE_INFLIGHT_H

@@ -39,8 +39,8 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 
 /*
  * Handles STORE_OPENED for RocksDB. After a restart, storaged can have a lower applied index than
- * before, so reads must wait until it has caught up. To make them wait, this function always tells
- * the read barrier that the store was replaced.
+ * before, so reads must wait until it has caught up. This function therefore always reports the
+ * store as replaced, which makes reads wait for the index opened->read_floor (see barrier.h).
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -103,7 +103,11 @@ static void set_halt(struct store *store, enum ms_outage halt)
          */
         call_fail_all(store);
     } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
-        proposals_send_again(store); /* proposal results were ignored while the data was diverged */
+        /*
+         * resend the proposals, because their results were ignored while this member's data was
+         * diverged
+         */
+        proposals_send_again(store);
     }
 }
 
@@ -282,8 +286,8 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
             /*
-             * The memory engine's file was removed, or might have been corrupted when storaged
-             * crashed. The restarted storaged will rebuild the file.
+             * Stop reading the memory engine's file, because the restarted storaged will rebuild
+             * it. Either the file was removed, or storaged crashed and might have corrupted it.
              */
             reads_close_view(store);
         }

@@ -31,9 +31,10 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * The member has applied the target index. A lagging member counts as recovered only if it
-         * reached the target within the time limit. Even a member that is always too slow reaches
-         * each target eventually.
+         * The member has applied the target, which is the commit index that was recorded when the
+         * timer started. That alone does not end the lag, because even a member that is always too
+         * slow gets there eventually. The member has recovered only if it got there within the time
+         * limit.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {
@@ -43,9 +44,9 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         return;
     }
     /*
-     * Set the target to the cluster's commit index and restart the timer. This also happens while
-     * there is no leader. The member cannot receive entries then, so that time must not count as
-     * lag.
+     * Restart the lag timer with a new target: the member must now apply the log up to the
+     * cluster's current commit index. The timer also restarts while there is no leader. The member
+     * cannot receive entries then, so that time must not count as lag.
      */
     detector->target = health->raft.cluster_commit;
     detector->target_since = now;

@@ -17,9 +17,15 @@ struct outage_detector {
     uint64_t election_timeout_ms;
     uint64_t request_timeout_ms;
 
-    /* a committed Raft index; the detector measures how long this member takes to apply it */
+    /*
+     * a committed Raft index; the time that this member takes to apply it shows whether the member
+     * is lagging
+     */
     raft_index target;
-    /* time at which `target` was chosen; 0 before the first check */
+    /*
+     * time at which the detector started waiting for index `target` to be applied; 0 before the
+     * first check
+     */
     struct ms_instant target_since;
     bool is_lagging;
 };

@@ -37,7 +37,10 @@ struct worker_link {
     struct ms_instant silent_since;
 };
 
-/* After a page of a range is read, automatic compaction keeps the page's revision for this long. */
+/*
+ * After each page of a paginated range read, automatic compaction keeps the revision of that read
+ * available for this long.
+ */
 #define HOLDS_PAGE_SECONDS 10
 
 /* The oldest revision that paginated range reads used during one particular second. */
@@ -53,7 +56,7 @@ struct page_hold {
 struct holds {
     struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
     struct ms_queue pending; /* pending reads that may take several steps */
-    /* no entry in `pages` or `pending` needs a revision older than this one */
+    /* lower bound on the revisions that the reads in `pages` and `pending` still need */
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
     uint64_t watches;
@@ -256,9 +259,10 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles a PROPOSE_REJECTED message from raftd. The message rejects only one copy of a proposal,
- * which might have been sent several times. The proposal fails once every copy has been rejected,
- * unless the reason is MS_REJECTED_RETRY_LATER. With MS_REJECTED_REMOVED, it fails at once.
+ * Handles a PROPOSE_REJECTED message from raftd. A proposal might have been sent several times, and
+ * the message rejects only one copy. Normally, the proposal fails once every copy has been
+ * rejected. If the reason is MS_REJECTED_RETRY_LATER, the proposal stays pending. If the reason is
+ * MS_REJECTED_REMOVED, the proposal fails without waiting for the other copies.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 

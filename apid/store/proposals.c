@@ -94,9 +94,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct store_call *call = &proposal->call;
 
     /*
-     * Reject proposals while this member is halted. Alarm commands are still allowed if the member
-     * halted because its data diverged. In that kind of halt, the member keeps applying entries,
-     * and the operator needs alarm commands to see the alarm.
+     * Reject proposals while storaged reports that this member has halted. The exception is an
+     * alarm command on a member that halted because its data diverged. Such a member still applies
+     * entries, and the operator needs alarm commands to see the alarm.
      */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
@@ -121,7 +121,10 @@ void store_propose(struct store *store, struct store_proposal *proposal)
                     command->value_bytes + command->body_bytes + proposal->held_bytes)) {
         return;
     }
-    /* cannot fail: the table holds STORE_CALLS_MAX entries */
+    /*
+     * This cannot fail, because the table has space for STORE_CALLS_MAX entries, the maximum number
+     * of pending calls.
+     */
     (void)inflight_add(&store->proposals, &proposal->inflight);
     proposals_send(store);
 }
@@ -257,8 +260,8 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
         return true;
     }
     /*
-     * Ignore the result, which could be wrong because this member's data has diverged. The proposal
-     * is resent after the data has been repaired.
+     * This member's data has diverged from that of the other members, so the proposal's result
+     * could be wrong. Ignore the result. The proposal is resent after the data has been repaired.
      */
     if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
         return true;
@@ -281,8 +284,8 @@ void proposals_on_rejected(struct store *store, const struct ms_propose_rejected
         return;
     }
     /*
-     * If another copy of the proposal might be in the Raft log, keep waiting for its result or for
-     * the deadline.
+     * A proposal can be sent more than once. Fail it only if all its copies have been rejected.
+     * Otherwise a copy might be in the Raft log, so keep waiting for the result or the deadline.
      */
     if (inflight_rejected(&proposal->inflight) && rejected->reason != MS_REJECTED_RETRY_LATER) {
         call_fail(&proposal->call, status_of_reject_reason(rejected->reason));

@@ -33,8 +33,8 @@ static void on_view_corrupt(struct store *store)
 }
 
 /*
- * Fails a read, which must not be in any queue. `rc` is an error code from view.c and determines
- * the store status.
+ * Fails a read, which must not be in any queue. `rc` is an error code from view.c. It is converted
+ * to the enum store_status that the caller receives.
  */
 static void fail(struct store *store, const struct store_read_request *req, int rc)
 {
@@ -378,8 +378,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * Count at most half of this iteration's byte limit as used, even if the queued reads used
-         * more. New reads then always get the other half.
+         * Leave half of this event loop iteration's byte limit for new reads, even if the queued
+         * reads used more than the other half.
          */
         store->iteration_bytes = half;
     }

@@ -126,7 +126,7 @@ void remote_start(struct store *store, struct store_read_request *req)
     if (op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range))) {
         call_extend(&req->call, req->scan_deadline);
     }
-    /* cannot fail: the table holds STORE_CALLS_MAX entries */
+    /* cannot fail: the table has space for the maximum number of pending store calls */
     (void)inflight_add(&store->remote, &req->inflight);
     remote_send(store);
 }

@@ -85,8 +85,8 @@ struct store_result {
     uint64_t revision; /* store revision; for MS_COMMAND_PUT, the key's mod revision */
     const struct ms_op_result *op; /* result of a successful operation */
     /*
-     * the encoded result, a backup chunk, or the error text of a membership change, depending on
-     * the kind of store call
+     * Depending on the kind of store call, this is an encoded result, a chunk of a backup, or the
+     * error text of a failed membership change.
      */
     const uint8_t *body;
     size_t body_bytes;
@@ -108,7 +108,8 @@ struct store_call {
     void *ctx;
     struct ms_instant deadline;
     /* The remaining fields are private to the store. */
-    struct store *store; /* NULL unless this store call is pending */
+    /* the store that is executing this call; NULL unless the call is pending */
+    struct store *store;
     const struct store_call_kind *kind;
     struct ms_heap_node timer; /* node in the deadline heap */
     size_t bytes;              /* memory that this store call counts toward calls_bytes_max */
@@ -182,9 +183,9 @@ struct store_read_request {
      */
     uint32_t user;
     /*
-     * Optional later deadline for a read that might scan many keys. It applies only once the read
-     * is allowed to run, and only if it is later than call.deadline. Until then, for example while
-     * the read waits for a leader, call.deadline applies.
+     * Optional extended deadline for a read that might scan many keys. While the read is waiting to
+     * run, for example for a leader, call.deadline applies. Once the read is allowed to run, the
+     * later of the two deadlines applies.
      */
     struct ms_instant scan_deadline;
     /* if true, read the local state, which can be stale; if false, the read is linearizable */
@@ -224,7 +225,10 @@ uint64_t store_known_revision(struct store *store);
 struct store_lease_time {
     struct store_call call;
     uint64_t lease;
-    /* Raft index of the lease's grant or last renewal, taken from a preceding lease read */
+    /*
+     * Raft index of the lease's grant or last renewal; the caller gets it by reading the lease
+     * first
+     */
     raft_index renewal_index;
     /* The remaining field is private to the store. */
     struct inflight_op inflight;
@@ -410,8 +414,8 @@ struct store_health {
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
     uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
     /*
-     * like storaged_down_ms, but keeps counting until the restarted storaged has sent its first
-     * message
+     * time since the link to storaged closed; unlike storaged_down_ms, it returns to 0 only when
+     * the restarted storaged has sent its first message
      */
     uint64_t storaged_silent_ms;
 };

@@ -54,8 +54,8 @@ void view_close(struct view *view);
 bool view_is_open(const struct view *view);
 
 /*
- * Returns true if the open memory engine file is still in its directory, in which case a restarted
- * storaged will reuse the file.
+ * Returns true if the memory engine file that this view has open has not been removed or replaced.
+ * A restarted storaged will then reuse the file.
  */
 bool view_is_in_heap_index(const struct view *view);
 

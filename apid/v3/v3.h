@@ -19,15 +19,15 @@
 void v3_init(struct v3 *v3);
 
 /*
- * Frees the state that ended Lock and Campaign calls left behind. Call this function before
- * store_destroy().
+ * Frees the remaining state of Lock and Campaign calls that have already ended. Call this function
+ * before store_destroy().
  */
 void v3_fini(struct v3 *v3);
 
 /*
- * Returns true if a graceful shutdown should wait, because keys of ended Lock and Campaign calls
- * still have to be deleted. Always returns false during an outage, because the deletions cannot
- * succeed then.
+ * Returns true if a graceful shutdown should wait for key deletions. These are the keys of Lock and
+ * Campaign calls that have ended. Always returns false while this member cannot serve requests (an
+ * outage), because the deletions cannot succeed then.
  */
 bool v3_is_withdrawing(const struct v3 *v3);
 

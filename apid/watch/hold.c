@@ -1,7 +1,7 @@
 /*
- * Computes the oldest revision that the watches need, so that automatic compaction keeps it. If a
- * watch's next event is at revision N, the watch needs revision N - 1, which holds the previous
- * values of the changed keys.
+ * Computes the oldest revision that the watches need, so that automatic compaction keeps it. A
+ * watch whose next event is at revision N needs revision N - 1. The event's previous values come
+ * from that revision.
  */
 #include "apid/watch/private.h"
 
@@ -22,8 +22,8 @@ void hold_on_unsynced(struct watch *watch)
 }
 
 /*
- * Returns true if the client is still reading the stream: the backlog was empty or changed within
- * the last HOLD_STALL_MS.
+ * Returns true if the client is still reading the stream. That is assumed if, within the last
+ * HOLD_STALL_MS, the amount of unsent data was zero or has changed.
  */
 static bool is_making_progress(struct watch_stream *stream, struct ms_instant now)
 {

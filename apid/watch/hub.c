@@ -139,8 +139,8 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
     }
     /*
      * If the event cannot be queued, or lacks the previous value that the watch requested, make the
-     * watch read the event from history. That read also reports to the watch if the previous value
-     * was compacted.
+     * watch read the event from history. If the previous value has been compacted, the history read
+     * reports that to the watch.
      */
     if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
@@ -246,8 +246,9 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * If all events of a revision have now been dispatched, queue the messages with those events.
-     * They must precede any progress notification for that revision.
+     * If all events of a revision have now been dispatched, queue the messages that hold those
+     * events for sending. The messages must be queued before any progress notification for that
+     * revision.
      */
     if (page->next.revision > hub->open_revision) {
         close_revision(hub);

@@ -214,8 +214,8 @@ static void send_message(struct watch_hub *hub, const struct message *message)
 }
 
 /*
- * Called after the last fragment of a revision. Moves the stream's messages that were deferred
- * during the fragments to the front of the send queue.
+ * Called after the last fragment of a revision whose events were split across several messages. The
+ * stream's other messages were deferred until now. Moves them to the front of the send queue.
  */
 static void end_fragments(struct watch_stream *stream)
 {

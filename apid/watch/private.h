@@ -36,9 +36,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * Limit on the size of one watch message. If the new events of one revision exceed it, the watch
- * reads that revision from history instead. When a large message is split into fragments, each
- * fragment also has about this size.
+ * Limit on the size of one watch message. If the new events of one revision exceed this limit, they
+ * are not dispatched to the watch directly, and the watch reads them from history. When a large
+ * message is split into fragments, each fragment also has about this size.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -126,9 +126,9 @@ struct watch {
 /* State of an unsynced watch, which replays events from history until it catches up. */
 struct unsynced {
     /*
-     * Links the watch into the queue for what it is waiting for: hub->unsynced for a free history
-     * reader, or stream->parked for the client to read earlier output. The node is in no queue
-     * while a reader is serving the watch.
+     * Links the watch into one of two queues. The watch is in hub->unsynced while it waits for a
+     * free history reader. It is in stream->parked while it waits for the client to read earlier
+     * output. It is in neither queue while a reader is serving it.
      */
     struct ms_queue_node node;
     struct watch *watch;
@@ -138,12 +138,13 @@ struct unsynced {
 /* Reads history for one unsynced watch at a time. */
 struct reader {
     struct watch_hub *hub;
-    struct unsynced *unsynced; /* The watch being served, or NULL if the reader is idle. */
+    /* The watch for which past events are being read, or NULL if this reader is idle. */
+    struct unsynced *unsynced;
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* The events read so far, or NULL. */
-    /* Number of leading events in `message` that belong to completely read revisions. */
+    /* Number of events at the start of `message` whose revisions have been read completely. */
     size_t complete_count;
     /* Revision of the last event that was read. More events of that revision might follow. */
     uint64_t last_revision;
@@ -165,10 +166,7 @@ struct watch_hub {
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
-    /*
-     * True once the `next` field is valid, so that new events can be read from that position in
-     * history.
-     */
+    /* True once the `next` field has been initialized. Until then, new events cannot be read. */
     bool is_ready;
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
@@ -182,7 +180,7 @@ struct watch_hub {
      * entry is applied. If this field is 0, the next read does not wait.
      */
     raft_index applied;
-    /* Revision of the messages that are still being built, which are in hub->open. */
+    /* Revision whose events are being collected in the unfinished messages of the `open` queue. */
     uint64_t open_revision;
     /* Messages that are still being built, because more events of their revision may follow. */
     struct ms_queue open;
@@ -197,8 +195,8 @@ struct watch_hub {
     struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /*
-     * No unsynced watch needs a revision older than this one. UINT64_MAX if unsynced watches need
-     * no revision.
+     * Lower bound on the revisions that the watches that are still catching up (unsynced watches)
+     * need. UINT64_MAX if they need none.
      */
     uint64_t unsynced_hold;
     struct ms_instant hold_scan_at; /* Next time at which unsynced_hold is recomputed. */
@@ -215,7 +213,8 @@ struct watch_hub {
     raft_index auth_index;
     bool must_authorize;
     bool is_draining;
-    bool is_in_outage; /* Whether there was an outage when streams_end() last ran. */
+    /* True if this member could not serve current data (an outage) when streams_end() last ran. */
+    bool is_in_outage;
 
     /* The stream to which a message is being sent. Set to NULL if a callback closes that stream. */
     struct watch_stream *sending;
@@ -292,12 +291,15 @@ void unsynced_remove(struct watch *watch);
 /* Starts history reads for the unsynced watches that are next in the queue. */
 void unsynced_pump(struct watch_hub *hub, struct ms_instant now);
 
-/* Returns true if unsynced_pump() could start a read. */
+/* Returns true if unsynced_pump() could start a history read for a watch that is behind. */
 bool unsynced_has_work(const struct watch_hub *hub);
 
 /* ---- hold.c ---- */
 
-/* Protects the revisions that a newly unsynced (lagging) watch needs from automatic compaction. */
+/*
+ * Called when a watch falls behind (becomes unsynced). Keeps automatic compaction from removing the
+ * revisions that the watch still needs.
+ */
 void hold_on_unsynced(struct watch *watch);
 
 /*

@@ -120,11 +120,12 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
 }
 
 /*
- * Returns true if the watch starts after the next revision to be dispatched.
+ * Returns true if the watch's start revision is greater than the next revision that this member
+ * will send to watches.
  *
- * Such a watch must get no progress notifications, because they would report a revision before its
- * start. After a reconnect, the client would resume from that earlier revision. It could then
- * receive events that another member has already sent to it.
+ * Such a watch must get no progress notifications. A notification would report a revision before
+ * the watch's start, and a client that reconnects would resume from that revision. The client could
+ * then receive events again that it has already received from another member.
  */
 static bool is_ahead(const struct watch *watch)
 {

@@ -200,8 +200,9 @@ static void fail_reader(struct reader *reader)
 }
 
 /*
- * Queues the events read so far from a very large revision as a fragment (a partial message). The
- * last event is kept for the next message, so that the revision's final message is never empty.
+ * Queues a partial message (a fragment) for a very large revision. The fragment holds the events
+ * that have been read so far, except the last one. That event is kept for the next message, so that
+ * the revision's final message is never empty.
  */
 static void queue_fragment(struct reader *reader, uint64_t revision)
 {
@@ -212,7 +213,10 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
         fail_reader(reader);
         return;
     }
-    /* A message stores its first event without allocating, so this call cannot fail. */
+    /*
+     * This call cannot fail. `rest` is still empty, and a message needs no allocation for its first
+     * event.
+     */
     (void)message_add(rest, part->events[part->count - 1]);
     part->flags |= WATCH_FRAGMENTS;
     part->is_fragment = true;
@@ -222,9 +226,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history when more pages follow. If the reader now has at least one complete
- * revision, queues the complete revisions for sending. Any partial revision after them is read
- * again later. If no revision is complete yet, the reader continues with the next page.
+ * Handles a page of history that is not the last page. If all events of at least one revision have
+ * been read, queues the complete revisions for sending. A partly read revision after them is read
+ * again later. If no revision is complete yet, reading continues with the next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -298,9 +302,9 @@ static bool is_large(const struct reader *reader)
 }
 
 /*
- * Returns true if a history reader is allowed to read another page. A reader with a small message
- * always is. A reader with a large message must wait while another reader is building one, or while
- * there is too much unsent output.
+ * Returns true if a history reader is allowed to read another page. That is always allowed while
+ * the message that the reader is building is small. Once the message is large, the reader must wait
+ * while another reader is building a large message, or while there is too much unsent output.
  *
  * Messages queued for the reader's own stream do not count as unsent output here. They might be
  * waiting for this reader's last fragment, so counting them could cause a deadlock.
@@ -374,8 +378,8 @@ static bool acquire_watch(struct reader *reader)
             return assign_reader(reader, unsynced);
         }
         /*
-         * Pause the watch. Its stream reached the limit on unsent data while the watch was waiting
-         * for a history reader.
+         * Pause the watch, because its stream has reached the limit on unsent data. This happened
+         * while the watch was waiting for its turn to read past events.
          */
         enqueue(unsynced);
     }

@@ -230,8 +230,8 @@ struct watch_options {
     size_t
         bytes_max; /* Memory limit for all watches. A watch on a short key uses about 200 bytes. */
     /*
-     * Size limit of a message that is built from history. A larger revision is sent in fragments,
-     * even if the client did not request fragments.
+     * Size limit of a message that is built from history. If the events of one revision exceed this
+     * limit, they are sent in fragments, even if the client did not request fragments.
      */
     size_t catch_up_bytes_max;
     /*

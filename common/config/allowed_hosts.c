@@ -91,8 +91,9 @@ bool ms_allowed_hosts_match(const char *list, const char *authority, size_t auth
     size_t host_bytes = 0;
 
     /*
-     * Always allow an IP address, because DNS rebinding needs a DNS lookup. Browsers never look up
-     * a host that is in brackets or consists of digits and dots (WHATWG URL 3.5, "Host parsing").
+     * Always allow an IP address. A DNS rebinding attack needs a DNS lookup, and browsers never
+     * look up an IP address. They treat a host as an IP address if it is in brackets or consists of
+     * digits and dots (WHATWG URL 3.5, "Host parsing").
      */
     if (authority_bytes > 0 && authority[0] == '[') {
         return true;

@@ -73,9 +73,9 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     }
     if (config->cgroup_limit_bytes != 0) {
         /*
-         * The memory engine's files normally use at most file_bytes. Twice that amount is budgeted,
-         * because the files need extra space to install a snapshot, or to keep old pages for
-         * readers.
+         * Budget twice file_bytes for the memory engine's files. In normal operation they stay
+         * within file_bytes, but they need extra space to install a snapshot or to keep old pages
+         * for readers.
          */
         const uint64_t file_bytes = all / 3;
 

@@ -33,8 +33,9 @@ struct ms_memory_budget {
     uint64_t requests_bytes;
     uint64_t responses_bytes; /* Memory limit for unsent responses. */
     uint64_t watches_bytes;   /* Memory limit for all watches. */
-    uint64_t catch_up_bytes;  /* Size limit for a watch message that is built from history. */
-    uint64_t connections;     /* Maximum number of client connections. */
+    /* Size limit for one message to a watch that is catching up from the history. */
+    uint64_t catch_up_bytes;
+    uint64_t connections; /* Maximum number of client connections. */
 };
 
 /*

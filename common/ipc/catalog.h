@@ -417,8 +417,8 @@ struct ms_internal_proposal {
      */
     uint32_t from_any_member;
     /*
-     * 1 if a follower should forward the command to the leader; ignored on a member whose state has
-     * diverged
+     * 1 if a follower should forward the command to the leader; a member whose state has diverged
+     * from the cluster ignores this flag
      */
     uint32_t may_forward;
 };
@@ -579,8 +579,8 @@ struct ms_apply_snapshot {
  * to apid, and is sent again whenever the storage engine's file is replaced.
  *
  * The payload is the path of the memory engine's directory. If there is no payload, apid must read
- * through STORE_GET and STORE_READ. A read that runs without a ReadIndex request must wait until
- * the applied index reaches read_floor.
+ * through STORE_GET and STORE_READ. If apid serves a read without a ReadIndex request, it must
+ * first wait until the applied index reaches this message's read_floor field.
  */
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */

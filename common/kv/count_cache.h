@@ -19,7 +19,10 @@
  */
 #define MS_COUNT_CACHE_ENTRIES 256
 
-/* Identifies a key range by a cryptographic hash of its bounds, which may be long. */
+/*
+ * Identifies a key range. The range's start and end keys may be long, so only a cryptographic hash
+ * of them is stored.
+ */
 struct ms_range_id {
     uint8_t hash[16];
 };

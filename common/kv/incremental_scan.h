@@ -12,7 +12,9 @@
 #include "common/kv/command.h"
 #include "common/kv/kv_reader.h"
 
-/* Fixed cost that a scan adds to its byte count for each key that it visits. */
+/*
+ * Overhead per visited key. A scan measures its work in bytes, and adds this amount for each key.
+ */
 #define MS_KEY_COST_BYTES 64
 
 struct ms_incremental_scan {
@@ -40,8 +42,8 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
  * Starts one step of the scan, with a budget of allowed_bytes. Sets *out to the reader to use for
  * that step. That reader holds pointers to `scan` and to the context of `inner`.
  *
- * history() counts toward the budget, but does not stop when the budget runs out. Its visitor
- * callback must limit how much is read.
+ * Data read through the reader's history() function counts toward the budget. However, history()
+ * does not stop when the budget runs out, so its visitor callback must limit how much is read.
  *
  * Returns MS_ECOMPACTED if `inner` can no longer read at the revision of the first step. Other
  * errors come from `inner`.

@@ -6,9 +6,10 @@
 #include "common/kv/range_private.h"
 
 /*
- * The first this many keys of a page are looked up in the count cache. The cache stores a count
- * under the first key after the previous page. That key normally starts the new page. It comes
- * second if the client repeats the previous page's last key.
+ * Number of keys at the start of a page that are looked up in the cache of key counts. Each page
+ * caches its count under the key that follows the page. That key is normally the first key of the
+ * next page. It is the second key if the client starts the next page at the last key that it has
+ * already received.
  */
 #define CACHED_START_KEYS 2
 
@@ -83,8 +84,8 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
             return false;
         }
         /*
-         * Continue while the limit allows more keys. With a filter, continue even at the limit, to
-         * find out whether another key matches.
+         * Continue until the limit on returned keys is reached. With a filter, continue past that
+         * limit to find out whether at least one more key matches.
          */
         if (limit_remaining(query) > 0 || ms_range_filter_is_set(filter)) {
             return true;
@@ -109,7 +110,10 @@ static bool on_remaining_key(void *ctx, const struct ms_kv *kv)
     return ordered->total == 0;
 }
 
-/* Sets ordered->total from the cached count, if that count can be brought up to date. */
+/*
+ * Computes ordered->total from the key count that an earlier page cached. Leaves it unchanged if
+ * the cached count cannot be adjusted to the revision of this read.
+ */
 static int use_cached_count(struct ordered *ordered)
 {
     const struct query *query = ordered->query;

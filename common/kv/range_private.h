@@ -14,33 +14,40 @@ struct query {
     struct ms_range_options options;
     int rc; /* first error from the emit callback or from buffering keys */
     struct ms_range_summary summary;
-    uint64_t matched;    /* number of keys that matched the filters */
-    uint64_t page_bytes; /* size of the keys and values emitted for a page */
+    uint64_t matched; /* number of keys that matched the filters */
+    /* total size of the keys and values returned so far; counted only for a paged read */
+    uint64_t page_bytes;
 };
 
 /*
- * State of a range read in key order. The first scan ends once it has found all keys to return. A
- * second scan counts the remaining keys without reading their values, unless the count cache
- * already has their number.
+ * State of a range read in key order. The read uses up to two scans. The first scan ends once it
+ * has found all keys to return. The second scan counts the remaining keys without reading their
+ * values. It is skipped if that count is already in the count cache.
  */
 struct ordered {
     struct query *query;
     uint64_t total; /* number of keys in the range if it is known, otherwise 0 */
     /*
-     * cached number of keys from the key `start` to the end of the range; cached.keys is 0 if the
-     * cache had no entry
+     * result from the count cache: the number of keys from the key `start` to the end of the range;
+     * cached.keys is 0 if the cache had no entry
      */
     struct ms_range_count cached;
     uint64_t keys_before_start;
     /*
-     * id of the range that remains for the next page, which starts at the first key beyond the
-     * limit
+     * hash that identifies the rest of the key range in the count cache; the rest starts at the
+     * first key beyond the limit, and is what the next page will read
      */
     struct ms_range_id next;
-    /* number of keys in the range before the next page; 0 until `next` is set */
+    /*
+     * number of keys in the range that come before the first key of the next page; 0 until `next`
+     * is set
+     */
     uint64_t keys_before_next;
     size_t start_bytes;
-    /* length of `last`, the key at which the first scan ended; 0 until that scan has ended */
+    /*
+     * length of `last`, the key at which the scan for the keys to return stopped; 0 until that scan
+     * has stopped
+     */
     size_t last_bytes;
     uint8_t start[MS_KEY_BYTES_MAX];
     uint8_t last[MS_KEY_BYTES_MAX];

@@ -12,8 +12,9 @@
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * Limits the memory of queued reads. If the reads other than the oldest together hold 1/HELD_SHARE
- * of the maximum result size, they pause, and only the oldest read runs.
+ * Limits the memory of queued reads to 1/HELD_SHARE of the maximum result size. The oldest read
+ * does not count toward this limit. Once the limit is reached, only the oldest read runs and the
+ * others pause.
  */
 #define HELD_SHARE 4
 

@@ -44,7 +44,7 @@ struct ms_read_scheduler {
     size_t result_bytes_max; /* limit on the result of one read; 0 means MS_READ_BODY_MAX */
     size_t count;
     size_t held_bytes;
-    bool is_for_oldest; /* true if it is the oldest read's turn to run a step */
+    bool is_for_oldest; /* toggles so that the oldest read gets at least half of the steps */
     struct ms_queue by_age;
     struct ms_queue round_robin;
     struct ms_count_cache counts;

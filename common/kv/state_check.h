@@ -5,7 +5,7 @@
  *
  *   offset size (little-endian)
  *        0    8  round: the log index of the command that began the check
- *        8    8  1 if the check is disputed, otherwise 0; always 0 in a command
+ *        8    8  1 if the voters' disagreement is unresolved, else 0; 0 in a command
  *       16    .  members, each: 8 id, 8 hash, 4 flags (enum ms_check_flag bits), 4 CPU milliseconds
  *
  * A command with round 0 begins a check among the listed members. It also raises an alarm for each
@@ -39,7 +39,11 @@ enum ms_check_flag {
      * confirmed it since
      */
     MS_CHECK_COPY = 4,
-    MS_CHECK_DIVERGED = 8, /* the member failed its last conclusive check, or entered quarantine */
+    /*
+     * the member failed its last state check that reached a result, or stopped serving so that its
+     * state can be repaired
+     */
+    MS_CHECK_DIVERGED = 8,
 };
 
 struct ms_check_member {

@@ -15,7 +15,10 @@
 
 #include "common/file.h"
 
-/* The revocation list of a large organization has several megabytes. */
+/*
+ * Size limit for one TLS file. It is this high because the revocation list of a large organization
+ * can take several megabytes.
+ */
 #define FILE_BYTES_MAX ((size_t)16 << 20)
 #define SEALS          (F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL)
 

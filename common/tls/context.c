@@ -151,7 +151,10 @@ static int use_crls(SSL_CTX *context, const struct ms_tls_bundle *bundle, struct
     bool ok;
 
     if (crl != NULL) {
-        /* Reject trailing data, which could be a second list that would be silently ignored. */
+        /*
+         * Reject any data after the revocation list. That data could be a second revocation list,
+         * which would otherwise be silently ignored.
+         */
         ok = take_crl(context, crl) && der_end == content.data + content.len_bytes;
         return ok ? MS_OK : file_error(bundle, MS_TLS_CRL, err);
     }

@@ -64,8 +64,8 @@ static bool is_reason(uint8_t number)
     case MS_REJECTED_RETRY_LATER:
         return true;
     /*
-     * A node sends these rejection reasons only to its own apids, so they are invalid in a peer
-     * message.
+     * The following rejection reasons are invalid in a peer message, because a node sends them only
+     * to its own apids.
      */
     case MS_REJECTED_VERSION:
     case MS_REJECTED_REMOVED:

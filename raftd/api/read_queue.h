@@ -4,8 +4,9 @@
  * Reads that arrive together share one ReadIndex request to the Raft core. Requests are resent when
  * the leader changes, because their responses might have been lost.
  *
- * A response also completes the reads that wait for earlier requests. Read indexes never decrease,
- * so the later index covers every write that those reads must see.
+ * The response to one ReadIndex request also completes the reads that are still waiting for earlier
+ * ReadIndex requests. This is safe because read indexes never decrease, so the later index covers
+ * every write that those reads must see.
  */
 #ifndef METASTORE_RAFTD_API_READ_QUEUE_H
 #define METASTORE_RAFTD_API_READ_QUEUE_H
@@ -50,8 +51,8 @@ struct read_queue {
     uint64_t last_seq;
     struct ms_instant sent_at;
     /*
-     * The cluster's commit index, as returned by the ReadIndex request that raftd makes for itself
-     * (read_queue_add_local()). READ_QUEUE_UNKNOWN until the result arrives.
+     * The cluster's commit index, or READ_QUEUE_UNKNOWN until it is known. raftd learns this index
+     * by making a ReadIndex request of its own (read_queue_add_local()).
      */
     raft_index local_index;
     bool local_pending;

@@ -12,9 +12,9 @@
 #include "raftd/core/tracker.h"
 
 /*
- * Every confchange function returns MS_EINVAL and sets *reason if the change is invalid for the
- * current configuration or would exceed RAFT_MEMBERS_MAX. last_index is the log index at which the
- * leader starts probing new members.
+ * Rules for all confchange functions: If the change is invalid for the current configuration or
+ * would exceed RAFT_MEMBERS_MAX, they return MS_EINVAL and set *reason. Their last_index parameter
+ * is the log index at which the leader starts probing the logs of new members.
  */
 
 /* Applies changes that add or remove at most one voter, without using a joint configuration. */

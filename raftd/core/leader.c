@@ -193,8 +193,8 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
     bool own = progress->id == raft->id;
 
     /*
-     * Ignore an acknowledgment that does not advance the match index, unless it confirms the match
-     * index of a peer that is being probed.
+     * Continue only if the acknowledgment advances the match index, or confirms the match index of
+     * a peer that is being probed.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -269,7 +269,8 @@ static void snapshot_status(struct raft *raft, struct progress *progress, bool f
         return;
     }
     if (failed) {
-        progress->pending_snapshot = 0; /* Resume probing from the previously matched index. */
+        /* The snapshot failed, so resume replication from the follower's last matched index. */
+        progress->pending_snapshot = 0;
     }
     progress_become_probe(progress);
     core_log(raft, DEBUG,

@@ -220,11 +220,11 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /* ---- messages ---- */
 
 /*
- * A message array with its capacity stored just before the items.
+ * An array of messages, with its capacity stored just before the first item.
  *
- * The message queue, struct raft_ready and a message's list of responses hand such arrays to each
- * other as a plain pointer to the items. This layout lets the new owner find the capacity, which it
- * needs to grow or free the array.
+ * Such arrays change owners as a plain pointer to the items. The possible owners are the message
+ * queue, struct raft_ready and a message's list of responses. With this layout, the new owner can
+ * find the capacity, which it needs to grow or free the array.
  */
 struct message_array {
     size_t capacity;

@@ -103,9 +103,9 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending `commit` could advance the member's commit index. Both `commit` and the
- * index of the last entry sent to the member must be above the last commit index sent
- * (sent_commit).
+ * Returns true if sending `commit` could advance the member's commit index. This requires two
+ * indexes to be above sent_commit, the commit index last sent to the member: `commit` itself, and
+ * the index of the last entry sent to the member.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

@@ -10,7 +10,10 @@ static raft_index committed_by(const struct raft_ids *voters, quorum_acked_fn ac
     raft_index best = 0;
 
     if (voters->count == 0) {
-        /* An empty voter set must not limit the commit index of a joint configuration. */
+        /*
+         * Return the maximum, so that an empty half of a joint configuration does not limit the
+         * commit index.
+         */
         return UINT64_MAX;
     }
     /* Try each acknowledged index, and keep the highest index that a majority has reached. */

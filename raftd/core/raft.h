@@ -144,8 +144,8 @@ struct raft_slice {
 int raft_slice_create(const struct raft_alloc *alloc, const struct raft_entry *entries,
                       size_t count, struct raft_slice *out);
 /*
- * Returns a copy of the slice that holds its own reference to the entries. slice->block must not be
- * NULL unless the slice is empty.
+ * Returns a copy of the slice. The copy holds its own reference to the entries. slice->block must
+ * not be NULL unless the slice is empty.
  */
 struct raft_slice raft_slice_ref(const struct raft_slice *slice);
 /* Drops the slice's reference and empties the slice. */
@@ -529,10 +529,10 @@ int raft_campaign(struct raft *raft);
 /*
  * Allows or forbids campaigning. Campaigning is allowed by default.
  *
- * Forbid it while a new node that reuses the id of a former member is replaying the log. The old
- * configurations in the log list that id, so the new node would take itself for the former member.
- * If that member was the only voter, the new node could elect itself. Allow campaigning again once
- * the configuration no longer refers to the former member.
+ * Forbid campaigning while a new node is replaying the log, if that node reuses the id of a former
+ * member. The old configurations in the log list that id, so the new node would mistake itself for
+ * the former member. If that member was the only voter, the new node could elect itself. Allow
+ * campaigning again once the configuration no longer refers to the former member.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -595,8 +595,8 @@ int raft_transfer_leader(struct raft *raft, node_id target);
  */
 int raft_repeat_transfer(struct raft *raft);
 /*
- * Makes a follower forget its leader, so that the follower can vote before the leader lease
- * expires.
+ * Makes a follower forget its leader. The follower can then vote for another node at once, instead
+ * of waiting for the leader lease to expire.
  */
 int raft_forget_leader(struct raft *raft);
 /*

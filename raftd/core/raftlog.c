@@ -271,8 +271,8 @@ int raftlog_next_committed(struct raftlog *log, bool allow_unstable, struct raft
         return rc;
     }
     /*
-     * Unapplied entries are never compacted, so an error can only mean that storage is still
-     * loading the entries.
+     * Treat any remaining error as a sign that storage is still loading the entries. They cannot
+     * have been compacted, because they have not been applied yet.
      */
     log->applying_fetch = rc != MS_OK;
     return MS_OK;
@@ -288,9 +288,9 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
     assert(log->applying <= log->committed);
     log->applying_bytes += core_entries_encoded_bytes(slice->entries, slice->count);
     /*
-     * Stop handing out entries to apply once max_applying_bytes is reached. The limit also counts
-     * as reached if the slice ends before the last committed entry, because the next entry did not
-     * fit.
+     * Pause handing out entries to apply once max_applying_bytes is reached. Also pause if `slice`
+     * does not include all entries that are ready to apply. That means that the next entry did not
+     * fit within the limit.
      */
     log->applying_paused = log->applying_bytes >= log->max_applying_bytes ||
                            log->applying < appliable(log, allow_unstable);

@@ -3,8 +3,8 @@
  * thesis 10.2.1 for what may overlap).
  *
  * A response that depends on a write, such as a vote or an append acknowledgment, is attached to
- * that write. Only when the write is durable does the caller send the response to a peer or pass it
- * to the local raft_step().
+ * that write. The caller waits until the write is durable, and then sends the response to a peer or
+ * passes it to the local raft_step().
  */
 #include <assert.h>
 #include <string.h>
@@ -97,10 +97,12 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
     message->from = RAFT_APPEND_THREAD;
     message->term = raft->term;
     /*
-     * Acknowledge the last entry of the log, even if an earlier write contains that entry. Writes
-     * complete in order, so the entry is durable when this write completes. If a new leader
-     * overwrites the entry first, the term changes, and step_lower_term() ignores this
-     * acknowledgment.
+     * Acknowledge the last entry of the log, even if that entry belongs to an earlier write. This
+     * is safe because writes complete in order, so the entry is durable by the time this write
+     * completes.
+     *
+     * A new leader might overwrite the entry before then. In that case the term has changed, so
+     * step_lower_term() ignores this acknowledgment.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);

@@ -30,8 +30,9 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 /* ---- growing ---- */
 
 /*
- * Resets the array of unstable entries, so that new entries are stored from its beginning. Does
- * nothing if the array still holds entries or a slice references it.
+ * Resets an empty array of unstable entries, so that new entries are stored from its beginning.
+ * Does nothing if the array still holds entries, or if other code still has a reference to it
+ * (through a struct raft_slice).
  */
 static void reuse_empty_block(struct unstable *unstable)
 {

@@ -65,8 +65,8 @@ const struct raft_entry *unstable_entry(const struct unstable *unstable, raft_in
  */
 bool unstable_term(const struct unstable *unstable, raft_index index, raft_term *term);
 /*
- * Stores the index of the last unstable entry, or the snapshot's index if there are no entries.
- * Returns false if the unstable log has neither entries nor a snapshot.
+ * Sets *index to the index of the last unstable entry, or to the snapshot's index if there are no
+ * entries. Returns false if the unstable log has neither entries nor a snapshot.
  */
 bool unstable_last_index(const struct unstable *unstable, raft_index *index);
 /* Returns a new reference to the entries in [first, end), which must all be in the unstable log. */

@@ -34,9 +34,9 @@ static enum peers_rejection reject_cluster(struct admission *admission,
 }
 
 /*
- * Validates a peer's hello message while this node is joining. The node adopts the cluster id of
- * the first peer in --cluster that admits the node. From then on, the node admits any node of that
- * cluster.
+ * Validates a peer's hello message while this node is joining. The first peer in --cluster that
+ * admits this node determines the cluster id. From then on, this node admits any peer with that
+ * cluster id.
  */
 static enum peers_rejection check_while_joining(struct admission *admission,
                                                 const struct peers_hello *peer_hello, char *text,

@@ -54,8 +54,8 @@ size_t member_codec_encode_response(const struct member_peer_response *response,
 }
 
 /*
- * Returns true if the message has a known format and ends in valid text. The text starts at offset
- * text_at and must fit in a string of capacity_bytes.
+ * Returns true if the message has a known format and its trailing text field is valid. That field
+ * starts at offset text_at, and must fit in capacity_bytes together with a terminating NUL.
  */
 static bool is_well_formed(const uint8_t *data, size_t len_bytes, size_t text_at,
                            size_t capacity_bytes, bool allow_spaces)

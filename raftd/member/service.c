@@ -24,9 +24,11 @@
 #define PAUSES_PER_TIMEOUT 10u
 
 /*
- * A pending local request. If sent_term is nonzero, the leader of that term might have proposed the
- * request and the result is not yet known. If done_index is nonzero, the request completes when
- * that index is applied.
+ * A pending membership request that was made on this node.
+ *
+ * A nonzero sent_term means that the request was sent to the leader of that term. That leader might
+ * have proposed the change, and the result is not known yet. A nonzero done_index means that the
+ * request completes when that log index is applied.
  */
 struct request {
     bool used;
@@ -316,7 +318,10 @@ static void expire(struct member_service *service, struct request *request)
     }
 }
 
-/* Expires, sends or retries one request as needed. */
+/*
+ * Advances one membership request. Depending on its state, the request times out, is sent, or is
+ * sent again.
+ */
 static void advance(struct member_service *service, struct request *request, struct ms_instant now)
 {
     const struct raft_basic_status *basic = basic_of(service);
@@ -336,9 +341,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * The requested change is lost: it would precede any entry of a later term, and such an
-         * entry has now been applied. The request can therefore be sent again without running
-         * twice.
+         * The requested change was lost, so it is safe to send the request again. If the change
+         * were in the log, it would come before all entries of later terms. This node has now
+         * applied an entry of a later term without seeing the change.
          */
         request->sent_term = 0;
         request->retry_at = now;
@@ -457,9 +462,10 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * The core accepts a new membership change now, because a term has begun or the previous change
-     * was applied. Record any missing data directory ids right away. Until a member's id is
-     * recorded, a replaced directory cannot be detected.
+     * If a term has begun or the previous membership change was just applied, the core accepts a
+     * new change. Use this chance to record any missing data directory ids right away. Until a
+     * member's id is recorded, the cluster cannot detect that the member's data directory was
+     * replaced.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

@@ -15,7 +15,7 @@
 #include "common/types.h"
 #include "raftd/core/raft.h"
 
-/* The delay after the second consecutive failure, and the maximum delay. */
+/* MIN is the delay after the second consecutive failure. MAX is the upper limit on the delay. */
 #define SNAPSHOT_BACKOFF_MS_MIN 200u
 #define SNAPSHOT_BACKOFF_MS_MAX 5000u
 
@@ -61,7 +61,8 @@ struct snapshot_backoff_decision snapshot_backoff_failed(struct snapshot_backoff
                                                          struct ms_instant now);
 
 /*
- * Records that a new transfer to the member has started, which cancels any delayed failure report.
+ * Records that a new transfer to the member has started. If the failure of the previous transfer
+ * has not been reported to the Raft core yet, that report is canceled.
  */
 void snapshot_backoff_started(struct snapshot_backoff *backoff, node_id peer);
 /* Records a successful transfer, which resets the member's backoff. */

@@ -82,8 +82,9 @@ static int reserve(struct entry_store *store, size_t extra)
         capacity *= 2;
     }
     /*
-     * Grow the array so that it is at most half full after its entries are moved to the front. This
-     * keeps moves rare, so that their amortized cost per entry is constant.
+     * The entries are about to be moved to the front of the array. Grow the array if it would then
+     * be more than half full. The free space keeps such moves rare, so their amortized cost per
+     * entry is constant.
      */
     if (capacity > store->capacity) {
         grown = calloc(capacity, sizeof(*grown));

@@ -107,8 +107,8 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
         return MS_EPROTO;
     }
     /*
-     * Prepend the older runs from storaged. A run is a range of entries with the same term. The run
-     * that overlaps the first known run is merged with it.
+     * Prepend the older runs (ranges of entries with the same term) that storaged sent. One of them
+     * overlaps the first run that was already known, so merge those two.
      */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));

@@ -27,8 +27,8 @@ struct api_backup {
     uint64_t snapshot_request_id; /* 0 if this slot is free */
     uint32_t instance;
     /*
-     * true until the backup ends; the array slot can stay occupied longer, until the snapshot
-     * request completes
+     * True until the backup ends. If its snapshot request is still pending then, this slot stays
+     * occupied until the request completes.
      */
     bool is_active;
     bool chunk_requested; /* true if the apid is waiting for the chunk at `offset` */

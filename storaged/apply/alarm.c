@@ -234,8 +234,8 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         break;
     case MS_COMMAND_COMPACT:
         /*
-         * a history compaction counts as a change by a client, except for automatic compactions,
-         * which have client id 0
+         * a history compaction counts as a change only if a client requested it; automatic
+         * compactions have client id 0
          */
         changes = step->command->id.client_id != 0;
         break;
@@ -252,7 +252,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     if (is_corrupt) {
         return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
     }
-    /* NO_SPACE is the only other alarm kind */
+    /* no CORRUPT alarm applies, so the active alarm must be NO_SPACE */
     return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK;
 }
 

@@ -21,8 +21,9 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term)
 }
 
 /*
- * Returns the sample to overwrite next. The samples are divided into levels. Level 0 receives half
- * of all writes, level 1 a quarter, and so on, so higher levels reach further back in time.
+ * Returns the sample slot to overwrite next. The slots are divided into levels. Level 0 receives
+ * half of all new samples, level 1 a quarter, and so on. Higher levels are overwritten more slowly,
+ * so they reach further back in time.
  */
 static struct apply_times_sample *next_sample(struct apply_times *apply_times)
 {

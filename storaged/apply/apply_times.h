@@ -26,8 +26,9 @@
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
- * Maximum time that a gap between two calls of apply_times_record() adds to the age of a lease.
- * This keeps leases from expiring because storaged was down and could not renew them.
+ * A gap between two calls of apply_times_record() adds at most this much to the age of a lease.
+ * Clients cannot renew leases while storaged is down, so that downtime must not make their leases
+ * expire.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
@@ -37,14 +38,17 @@ struct apply_times_sample {
 };
 
 /*
- * Samples of the times at which log indexes were applied. Initially zeroed. The fields are atomic
- * so that they are written in program order, which keeps the data valid if the writer is killed
- * midway.
+ * Samples that record when log entries were applied. The struct starts out zeroed. The fields are
+ * atomic to force the writes to happen in program order. The data then stays valid even if the
+ * writing process is killed in the middle of an update.
  */
 struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */
     _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
-    /* time elapsed so far, with long gaps shortened to APPLY_TIMES_GAP_MAX_MS */
+    /*
+     * Time elapsed so far. A gap, such as a storaged outage, counts as at most
+     * APPLY_TIMES_GAP_MAX_MS.
+     */
     _Atomic uint64_t clock_ms;
     uint64_t record_count;
     struct apply_times_sample samples[APPLY_TIMES_LEVELS * APPLY_TIMES_LEVEL_SAMPLES];

@@ -47,8 +47,8 @@ static int delete_key(struct execution *execution, const struct ms_kv *old)
 /* ---- range deletes ---- */
 
 /*
- * Header of a key that was collected for deletion in the scratch buffer. The key's bytes follow the
- * header.
+ * Keys to be deleted are collected in the scratch buffer. Each key is stored there as this header,
+ * followed by the key's bytes.
  */
 struct key_header {
     uint64_t lease;
@@ -149,8 +149,8 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
 }
 
 /*
- * Deletes the stored keys in a range. The same operation cannot have put a key in that range,
- * because such an operation is invalid.
+ * Deletes the stored keys in a range. There are no new keys to consider, because an operation that
+ * both puts a key and deletes a range containing that key is invalid.
  */
 static int delete_range(struct execution *execution, const struct apply_effect *effect,
                         size_t earlier_effects)

@@ -102,8 +102,9 @@ static void merge(struct history_size *history_size)
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes)
 {
     /*
-     * Close the newest bucket only when a new revision begins. History compaction removes whole
-     * revisions, so a revision must not span two buckets.
+     * Each bucket counts the history bytes of a range of revisions. Start a new bucket only when a
+     * new revision begins. A revision must not span two buckets, because history compaction removes
+     * whole revisions.
      */
     if (history_size->open.bytes >= HISTORY_SIZE_BUCKET_BYTES &&
         history_size->open.revision != revision) {

@@ -35,7 +35,10 @@ struct history_size_bucket {
 
 struct history_size {
     size_t count;
-    /* buckets that no longer grow, in ascending order of revision */
+    /*
+     * history sizes of the revision ranges (buckets) that no longer grow, in ascending order of
+     * revision
+     */
     struct history_size_bucket buckets[HISTORY_SIZE_BUCKETS_MAX];
     struct history_size_bucket open; /* newest bucket, which is still growing */
     /* total size of the history, which is the sum of all buckets */
@@ -48,8 +51,8 @@ struct history_size {
 };
 
 /*
- * Loads the buckets from the engine, if any are stored. Returns MS_ECORRUPT for an invalid record,
- * or an engine error.
+ * Loads the stored history sizes from the engine, if there are any. Each size covers one range of
+ * revisions (a bucket). Returns MS_ECORRUPT for an invalid record, or an engine error.
  */
 int history_size_load(struct history_size *history_size, struct engine *engine, struct ms_err *err);
 
@@ -65,8 +68,8 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
 /*
- * Returns the current size of the MVCC history plus the bytes that history compaction has removed
- * since startup.
+ * Returns a running total of the MVCC history: its current size plus the bytes that history
+ * compaction has removed since startup.
  */
 static inline uint64_t history_size_replaced_bytes(const struct history_size *history_size)
 {

@@ -190,9 +190,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * Base memory limit for sorting the keys of a revoked lease. The actual limit adds one byte per key
- * in the store. Keys that do not fit must be found by scanning the store, so a larger store
- * justifies more memory.
+ * Base memory limit for sorting the keys of a revoked lease. Keys that do not fit must be found by
+ * scanning the store, which takes longer in a larger store. The actual limit therefore adds one
+ * byte for each key in the store.
  */
 #define SORT_BYTES ((size_t)4 << 20)
 
@@ -296,7 +296,10 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
     return rc;
 }
 
-/* Removes the attachment records in their stored order, which is much faster than in key order. */
+/*
+ * Removes the records that attach the keys to the lease. They are removed in the order in which
+ * they are stored, which is much faster than key order.
+ */
 static int detach_all(struct apply_step *step, const struct attached_keys *keys)
 {
     int rc = MS_OK;

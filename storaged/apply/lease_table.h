@@ -38,8 +38,8 @@
 #define LEASE_RECORD_FORMAT 1
 
 /*
- * Size of the name of the metadata record that attaches a key to a lease, and the offset of the mod
- * revision in that name.
+ * A metadata record attaches each key to its lease. These constants give the size of that record's
+ * name, and the offset of the mod revision within the name.
  */
 #define LEASE_ATTACHMENT_NAME_BYTES      21
 #define LEASE_ATTACHMENT_REVISION_OFFSET 9

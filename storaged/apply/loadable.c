@@ -1,5 +1,6 @@
 /*
- * Runs apply_create() on an engine that offers nothing but the records of a snapshot.
+ * Checks that a state machine could be created from a snapshot. The check runs apply_create() on a
+ * minimal engine that provides only the snapshot's metadata records.
  */
 #include "storaged/apply/loadable.h"
 
@@ -17,8 +18,9 @@ struct records_engine {
 };
 
 /*
- * Reads the snapshot's records but skips the leases, which check_record() validates instead.
- * Loading them into a second lease table could take a large part of the node's memory.
+ * Reads the snapshot's metadata records, except the leases. Loading the leases would build a lease
+ * table in addition to the node's own, which could take a large part of the node's memory.
+ * check_record() validates the leases instead.
  */
 static int read_records(struct engine *base, const struct engine_record_range *range,
                         engine_record_visitor *visit, void *ctx, struct ms_err *err)
@@ -36,7 +38,10 @@ struct last_name {
     uint8_t data[ENGINE_RECORD_NAME_MAX];
 };
 
-/* Checks the leases and the order of all records. A search by prefix can miss a misplaced one. */
+/*
+ * Validates the lease records, and checks that all metadata records are sorted by name. The order
+ * matters because a search by prefix can miss a record that is out of order.
+ */
 static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                         size_t value_bytes, struct ms_err *err)
 {
@@ -71,8 +76,9 @@ int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot
     }
     apply_destroy(apply);
     /*
-     * The snapshot comes from a state that this build is already running. An unsupported cluster
-     * version can therefore only mean corruption.
+     * This build is already running the state from which the snapshot was taken, so it supports
+     * that state's cluster version. If the snapshot has an unsupported version, the version record
+     * must be corrupt.
      */
     return rc == MS_EVERSION
                ? ms_err_set(err, MS_ECORRUPT, 0, "the cluster version record is invalid")

@@ -1,8 +1,9 @@
 /*
  * Checks that a state machine could be created from the metadata records of an engine snapshot.
  *
- * engine/content_check.h treats the values of those records as opaque. A snapshot with a corrupt
- * lease or session record passes that validation, but no node can start from it.
+ * The checks in engine/content_check.h do not look inside the values of those records. They
+ * therefore accept a snapshot with a corrupt lease or session record, although no node can start
+ * from such a snapshot.
  */
 #ifndef METASTORE_STORAGED_APPLY_LOADABLE_H
 #define METASTORE_STORAGED_APPLY_LOADABLE_H
@@ -11,8 +12,9 @@
 #include "storaged/engine/engine.h"
 
 /*
- * Returns MS_ECORRUPT if apply_create() would reject the snapshot's records. Also fails with
- * MS_ENOMEM or an error of the engine. Call it before the snapshot is exported, from any thread.
+ * Checks that a state machine could be loaded from the snapshot's metadata records. Returns
+ * MS_ECORRUPT if apply_create() would reject those records. Can also return MS_ENOMEM or an engine
+ * error. Call this function before the snapshot is exported. Any thread may call it.
  */
 int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot,
                    struct ms_err *err);

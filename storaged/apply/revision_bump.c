@@ -12,17 +12,17 @@
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * After a restore from a backup, the first Raft term is a timestamp. A term counts as a timestamp
- * only if it is between TERM_MIN and TERM_MAX. TERM_MIN is the start of 2025. TERM_MAX keeps the
- * revision, a multiple of the term, from overflowing.
+ * Range of the Raft terms that are treated as timestamps. (After a restore from a backup, the first
+ * term is a timestamp.) TERM_MIN is the start of 2025. The first revision after a restore is the
+ * term times a constant, and TERM_MAX keeps that product from overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
- * One day in milliseconds. After a restore from a backup, the first Raft term is normally the
- * current time. If the backup's last term is a timestamp that is ahead of the clock, the first term
- * is that timestamp plus this amount.
+ * One day in milliseconds. A restored node normally uses the current time as its first Raft term.
+ * The backup's last term can itself be a timestamp, and can be ahead of the clock. In that case,
+ * the node uses the backup's last term plus this amount.
  */
 #define TERM_STEP UINT64_C(86400000)
 

@@ -37,9 +37,9 @@
 #include "common/types.h"
 
 /*
- * After a restore from a backup, the revision is set to a timestamp in milliseconds (the first Raft
- * term) times this factor. The result is above all earlier revisions if the cluster averaged fewer
- * than this many revisions per millisecond.
+ * After a restore from a backup, the revision is set to this factor times the new cluster's first
+ * Raft term. That term is a timestamp in milliseconds. The new revision therefore exceeds all
+ * earlier ones, as long as the old cluster averaged fewer than this many revisions per millisecond.
  */
 #define REVISION_BUMP_PER_TERM      UINT64_C(64)
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
@@ -48,15 +48,15 @@
 #define REVISION_BUMP_SHORT_END UINT64_C(100000000000000)
 
 /*
- * A restore normally derives the new revision from the clock. If the result does not exceed the
- * backup's revision, the restore raises the backup's revision by this amount instead.
+ * A restore normally derives the new revision from the clock. If that revision would not be higher
+ * than the backup's revision, the restore instead uses the backup's revision plus this amount.
  */
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*
- * Size of the value of the ENGINE_RECORD_RESTORED record: a term, a format byte and the minimum
- * revision. Old builds without version negotiation wrote only the term. The record's name consists
- * of its tag alone.
+ * Size of the value of ENGINE_RECORD_RESTORED, the record that marks a restore from a backup. The
+ * value holds a term, a format byte and the minimum revision. Old builds without version
+ * negotiation wrote only the term. The record's name is just the tag ENGINE_RECORD_RESTORED.
  */
 #define REVISION_BUMP_RECORD_BYTES     17
 #define REVISION_BUMP_OLD_RECORD_BYTES 8
@@ -75,8 +75,9 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /*
- * Returns true if a restore at time wall_ms can derive its first revision from the clock. That
- * revision is then above those of earlier restores. `backup` is the metadata of the backup's state.
+ * Returns true if a cluster that is restored at time wall_ms can derive its first revision from the
+ * clock. A revision derived in this way is higher than the first revision after any earlier
+ * restore. `backup` is the metadata of the backup's state.
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 

@@ -245,8 +245,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
 }
 
 /*
- * Adds the size of a stored operation result to the totals of its session and its chunk. A chunk is
- * a group of consecutive operation outcomes. The chunks must already be loaded.
+ * Adds the size of a stored operation result to two totals: that of its session, and that of its
+ * chunk (the group of consecutive outcomes that it belongs to). The chunks must already be loaded.
  */
 static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
@@ -255,8 +255,8 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     struct session_chunk *chunk = NULL;
     struct session *session;
     /*
-     * in the record name of a stored result, at.number is the operation's sequence number, not a
-     * chunk number
+     * the decoded record name; this record holds the result of one operation, so at.number is that
+     * operation's sequence number, not a chunk number
      */
     struct session_chunk_name at;
 

@@ -203,8 +203,9 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /*
-     * Reserve space in the list of changed records for the worst case: another session is evicted,
-     * and this session drops all of its old outcomes.
+     * Reserve enough space in the list of changed records for the worst case. In that case, another
+     * client's session is evicted, and this session drops all the operation outcomes that it has
+     * stored.
      */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");

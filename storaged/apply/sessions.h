@@ -79,7 +79,9 @@ struct sessions;
 enum op_outcome_flag {
     OUTCOME_BODY_STORED = 1,  /* the operation's encoded result is stored in a separate record */
     OUTCOME_BODY_OMITTED = 2, /* the operation's encoded result was too large to store */
-    /* the operation created the revision that is stored in this outcome */
+    /*
+     * the operation wrote to the store, and the outcome's `revision` is the revision of that write
+     */
     OUTCOME_WROTE = 4,
 };
 
@@ -95,8 +97,8 @@ struct sessions_entry {
     uint64_t ack_seq;     /* the client has received all results below this sequence number */
     raft_index log_index; /* index of the operation's log entry */
     /*
-     * For a retry, the outcome that is already stored. For a new operation, its outcome without the
-     * OUTCOME_BODY_* flags.
+     * The operation's outcome. For a retry, this is the outcome stored by the first execution. For
+     * a new operation, the OUTCOME_BODY_* flags are not included.
      */
     struct op_outcome outcome;
     const uint8_t *body; /* encoded result of a new operation; borrowed */

@@ -22,14 +22,15 @@ struct session_chunk {
 };
 
 /*
- * One client's session, which stores operation outcomes in numbered groups called chunks. The
- * watermark is the lowest sequence number whose outcome is kept.
+ * One client's session, which stores the outcomes of the client's operations in numbered groups
+ * called chunks. The watermark is the lowest sequence number whose outcome is kept.
  *
- * Chunk numbers start at watermark / SESSIONS_CHUNK and span fewer than SESSIONS_CHUNKS_MAX values,
- * so no two chunks map to the same array element.
+ * The lowest chunk number is watermark / SESSIONS_CHUNK. The numbers in use span fewer than
+ * SESSIONS_CHUNKS_MAX values, so each chunk has its own element of the `chunks` array.
  *
- * Every stored chunk includes the watermark and last_index. Loading a session restores both from
- * the most recently written chunk, which always exists.
+ * The watermark and last_index are saved as part of every stored chunk. A session always has at
+ * least one stored chunk. When the session is loaded, both values come from the most recently
+ * written chunk.
  */
 struct session {
     uint64_t client_id;
@@ -37,7 +38,10 @@ struct session {
     raft_index last_index;
     uint64_t newest;   /* highest chunk number in use */
     size_t body_bytes; /* total size of the result bodies stored for this session */
-    /* the groups of outcomes, indexed by chunk number modulo the array size */
+    /*
+     * the stored outcomes, in groups of SESSIONS_CHUNK (chunks); chunk number N is at array index N
+     * % SESSIONS_CHUNKS_MAX
+     */
     struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
 
@@ -49,7 +53,10 @@ struct session_chunk_name {
 struct sessions {
     size_t count;
     struct session *list[SESSIONS_MAX]; /* sorted by client id */
-    /* records of outcomes that the next sessions_flush() must write or delete */
+    /*
+     * names of the metadata records (chunks of operation outcomes) that the next sessions_flush()
+     * must write or delete
+     */
     struct session_chunk_name *changed;
     size_t changed_count;
     size_t changed_capacity;

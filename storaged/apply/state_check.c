@@ -22,8 +22,8 @@ static bool agrees(const struct ms_check_member *member, uint64_t hash)
 }
 
 /*
- * Counts the members that reported `hash`. Updates *decision if enough voters agree on that hash,
- * or if a voter reported a different hash.
+ * Counts the members that reported `hash`. If enough voters agree on that hash, records it in
+ * *decision as the correct hash. If a voter reported a different hash, sets decision->has_conflict.
  */
 static void weigh_hash(const struct ms_check *latest, uint64_t hash,
                        struct state_decision *decision)

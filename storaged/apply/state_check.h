@@ -30,13 +30,16 @@
 struct state_decision {
     bool is_conclusive;
     bool is_complete; /* true if every voter has reported its state hash */
-    /* true if two voters reported different hashes and no hash has enough support yet */
+    /*
+     * true if two voters reported different hashes, and too few voters agree on any one hash to
+     * decide yet
+     */
     bool has_conflict;
     /* the hash that the majority reported; valid only if is_conclusive is true */
     uint64_t hash;
     /*
-     * number of voters and learners that reported `hash`, not counting those whose state was
-     * recently received as a snapshot
+     * number of voters and learners that reported `hash`; a member that recently received its state
+     * as a snapshot is not counted, because it only repeats the sender's hash
      */
     size_t agreeing;
 };
@@ -59,16 +62,19 @@ void state_check_apply(struct state_check *check, const struct ms_check *command
 bool state_check_has_alarm(const struct state_check *check, node_id id);
 
 /*
- * Clears an active alarm at the operator's request. Clearing the cluster-wide alarm, which has id
- * 0, also abandons the current round of comparing state hashes.
+ * Clears the active alarm of member `id` at the operator's request. An id of 0 means the
+ * cluster-wide alarm. Clearing that alarm also abandons the current comparison of the members'
+ * state hashes.
  */
 void state_check_disarm(struct state_check *check, node_id id);
 
 /*
- * Returns true if the member has a CORRUPT alarm and is not presumed to be repaired. A member is
- * presumed to be repaired if it has reported replacing its state with another member's snapshot
- * (MS_CHECK_COPY). This presumption ends when the current round of hash comparison reaches a
- * conclusive decision.
+ * Returns true if the member's state is suspected to be corrupt, which is the case if the member
+ * has a CORRUPT alarm.
+ *
+ * The exception is a member that has reported replacing its state with another member's snapshot
+ * (MS_CHECK_COPY). That member is presumed to be repaired until the current comparison of the
+ * members' state hashes reaches a conclusive decision.
  */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 

@@ -25,7 +25,7 @@
  * database.
  */
 struct state_location {
-    /* unique number of this state, which is also used in the name of its directory */
+    /* unique number of this copy of the key-value state; also part of its directory's name */
     uint64_t epoch;
     char path[STATE_DIR_PATH_BYTES];
 };
@@ -133,8 +133,8 @@ uint64_t state_dir_epoch(const struct state_dir *state_dir);
 const char *state_dir_path(const struct state_dir *state_dir);
 
 /*
- * Starts using the existing copy of the key-value state that has directory number `epoch`. Only
- * implementations of struct state_dir call this function.
+ * Starts using an existing copy of the key-value state. `epoch` is the unique number of that copy.
+ * Only implementations of struct state_dir call this function.
  */
 void state_dir_use(struct state_dir *state_dir, uint64_t epoch);
 

@@ -5,8 +5,9 @@
  * a key's versions at or below the compact revision, only the newest is hashed, and only if it is
  * not a tombstone.
  *
- * The export first lists each key with its revisions, and then lists the changes. The first phase
- * notes which versions are compacted, and the second phase skips their changes.
+ * The export has two phases. The first lists each key with its revisions, and this module then
+ * notes which versions are compacted. The second lists the changes, and this module skips those of
+ * the compacted versions.
  */
 #include "storaged/engine/state_hash.h"
 
@@ -35,7 +36,8 @@ struct hasher {
     uint64_t compact_revision;
     uint64_t sum;
     /*
-     * hash of the current key, which detects when consecutive on_key() calls deliver the same key
+     * hash of the current key; used to detect that on_key() has received the same key as in the
+     * previous call
      */
     uint64_t key_hash;
     /*
@@ -44,8 +46,8 @@ struct hasher {
      */
     struct engine_rev base;
     /*
-     * versions that history compaction has made unreadable; sorted when the export delivers its
-     * first change
+     * versions that history compaction has made unreadable; sorted once all keys have been hashed,
+     * before the first change in the history is hashed
      */
     struct engine_rev *dead;
     size_t dead_count;

@@ -25,8 +25,8 @@
 #define STATE_HASH_DEAD_MAX ((size_t)1 << 19)
 
 /*
- * Hashes an open snapshot by exporting it. A snapshot can be exported only once. Any thread can
- * call this function. The hash is never 0.
+ * Hashes the contents of an open engine snapshot. This uses engine_snapshot_export(), which can be
+ * called only once per snapshot. Any thread can call this function. The hash is never 0.
  *
  *   MS_EAGAIN    *cancel became true (cancel may be NULL)
  *   MS_EFULL     physical compaction lags by more than STATE_HASH_DEAD_MAX versions

@@ -22,8 +22,8 @@
 #define APPEND_STAGING_CHUNK_ENTRIES 256
 
 /*
- * Callback that is called just before the log is reset to start after a received snapshot. The
- * callback protects the snapshot with this index and term from removal. Returns false if that
+ * Callback that protects a received snapshot, given by index and term, from removal. It is called
+ * just before the log is reset so that it continues from that snapshot. Returns false if the
  * snapshot does not exist, in which case the log must not be changed.
  */
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);

@@ -52,8 +52,9 @@ struct log_thread_link {
 };
 
 /*
- * Request to record a snapshot that has become durable, and to compact the log. The request is
- * ignored if the log has recorded a newer snapshot in the meantime.
+ * Tells the log thread that a snapshot has become durable. The thread then records the snapshot in
+ * the Raft log and compacts the log. It ignores the request if a newer snapshot has been recorded
+ * in the meantime.
  */
 struct log_thread_snapshot_done {
     raft_index snapshot_index;
@@ -63,7 +64,10 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
-    /* If true, pause writes. Ignored while the log is low on disk space (see waits_for_space). */
+    /*
+     * If true, pause writes. While the log is low on disk space, waits_for_space applies instead of
+     * this field.
+     */
     bool stalls;
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */
     bool waits_for_space;
@@ -106,8 +110,8 @@ int log_thread_start(const struct log_thread_options *options, struct log_thread
 int log_thread_take_link(struct log_thread *thread, const struct log_thread_link *link);
 
 /*
- * Asks the log thread to close its IPC link because raftd has died. All messages that raftd had
- * already sent are made durable first. Returns a request number, which appears in
+ * Asks the log thread to close its IPC link because raftd has died. Before it closes the link, the
+ * thread makes all messages from raftd durable. Returns a request number, which appears in
  * log_thread_events.dropped once the link is closed. Call this function only from the thread that
  * started the log thread.
  */
@@ -122,10 +126,11 @@ void log_thread_snapshot_done(struct log_thread *thread,
                               const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Reports that an already applied entry is unreadable. Logs `cause` and asks the log thread to call
- * log_store_rotate(). Completion is reported in log_thread_events.discard_to. If the store cannot
- * recover from this kind of error by discarding entries, does nothing and returns false. Any thread
- * can call this function.
+ * Reports that an already applied entry is unreadable, so that the log can discard it. Logs `cause`
+ * and asks the log thread to start a new log file with log_store_rotate(). When that is done,
+ * log_thread_events.discard_to holds the index up to which the log must be compacted. If the log
+ * store cannot recover from this kind of error by discarding entries, does nothing and returns
+ * false. Any thread can call this function.
  */
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
 

@@ -115,8 +115,9 @@ void log_thread_take_requests(struct log_thread *thread)
     pending->rotate = pending->rotate || requests->rotate;
     if (requests->drop_link) {
         /*
-         * Discard a link that the log thread has not started using yet. Either a newer link
-         * replaces it, or the raftd process at its other end has died.
+         * If an earlier link is still waiting for the log thread to pick it up, discard that link.
+         * It is obsolete, because a newer link has arrived or the raftd process at its other end
+         * has died.
          */
         older = pending->link;
         pending->link = requests->link;

@@ -51,8 +51,8 @@ struct log_thread {
     uint64_t acked_seq;
     enum ms_log_space_level space_level;
     /*
-     * The LOG_SPACE message that raftd should receive, based on space_level and on whether writes
-     * must be paused.
+     * The disk space status to send to raftd in a LOG_SPACE message. It depends on space_level and
+     * on whether writes must be paused.
      */
     struct ms_log_space space;
     struct ms_log_space reported_space; /* The last LOG_SPACE message sent on the current link. */

@@ -13,7 +13,10 @@
 
 #include "common/err.h"
 
-/* The file to copy into a shutdown checkpoint. */
+/*
+ * The source of a shutdown checkpoint, which is the copy of the memory engine's file that is saved
+ * to disk at shutdown.
+ */
 struct shutdown_checkpoint_source {
     int fd; /* The engine's file. It must not be modified during the copy. */
     uint64_t len_bytes;

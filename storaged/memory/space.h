@@ -36,10 +36,11 @@ struct memory_quota {
 struct memory_space {
     /* The quota that reserved_bytes is charged to (borrowed), or NULL if there is no quota. */
     struct memory_quota *quota;
-    MDB_env *env;            /* Borrowed. */
-    uint64_t limit_bytes;    /* The store is full when used_bytes exceeds this limit. */
-    uint64_t map_bytes;      /* Size of the memory map, which is the maximum file size. */
-    uint64_t reserved_bytes; /* Bytes allocated from the start of the file. */
+    MDB_env *env;         /* Borrowed. */
+    uint64_t limit_bytes; /* The store is full when used_bytes exceeds this limit. */
+    uint64_t map_bytes;   /* Size of the memory map, which is the maximum file size. */
+    /* Size of the leading part of the file for which space has been allocated. */
+    uint64_t reserved_bytes;
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
     uint64_t wanted_bytes; /* File size that the last memory_space_ensure() call asked for. */
     /* Number of LMDB commits since the memory usage was last measured. */

@@ -269,8 +269,8 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     }
     *unusable_reason = NULL;
     /*
-     * err must not be NULL, because err->sys_errno is needed to decide whether to fall back to
-     * another directory.
+     * If the caller passed no err, use a local one. err->sys_errno is needed to decide whether to
+     * fall back to another directory.
      */
     err = err == NULL ? &local_err : err;
     if (snprintf(dir->base.directory, sizeof(dir->base.directory), "%s/%s", parent, dir->name) >=
@@ -348,9 +348,9 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
 }
 
 /*
- * Decides whether the state can stay in shared memory. If not, removes the state directory that was
- * just opened there and returns MS_ENOSPC. Otherwise sets a quota on the engine's files, because
- * they count toward the cgroup's memory limit.
+ * Decides whether the state can stay in shared memory. If it can, sets a quota on the engine's
+ * files, because they count toward the cgroup's memory limit. If it cannot, removes the state
+ * directory that was just opened there and returns MS_ENOSPC.
  */
 static int settle_in_memory(struct memory_state_dir *dir,
                             const struct memory_state_dir_options *options,
@@ -365,8 +365,8 @@ static int settle_in_memory(struct memory_state_dir *dir,
     }
     dir->quota.max_bytes = options->files_bytes_max;
     /*
-     * A node that was killed might have left a state in the data directory. Remove that state,
-     * because the one in shared memory is used now.
+     * The key-value state is now kept in shared memory. Remove any copy that a killed node left in
+     * the data directory.
      */
     if (state_files_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
         (void)state_files_remove(AT_FDCWD, left_fd, dir->fallback_path, NULL);
@@ -399,7 +399,8 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
 
     if (stopped) {
         /*
-         * If the removal fails, the next startup checks whether the remaining files can be reused.
+         * Ignore a failure to remove the state files. The next startup checks whether any remaining
+         * files can be reused.
          */
         (void)state_files_remove(dir->parent_fd, base->dir_fd, dir->name, NULL);
     }
@@ -422,9 +423,10 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
     /*
-     * Skip the checkpoint if the engine's file had to move to disk and is now mostly unused.
-     * Without a checkpoint, the next start rebuilds the state in a smaller file, which might fit in
-     * shared memory again. A checkpoint would preserve the file's current size.
+     * Skip the shutdown checkpoint if the engine's file had to move from shared memory to disk and
+     * is now mostly unused. The checkpoint is a copy of that file, so it would preserve the file's
+     * size. Without it, the next start rebuilds the state in a smaller file, which might fit in
+     * shared memory again.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
@@ -572,8 +574,9 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * The move writes a shutdown checkpoint and then restores the state from it. The disk therefore
-     * needs space for that checkpoint as well as for the state and the Raft log.
+     * To move the state to disk, storaged saves it in a checkpoint file at shutdown and then
+     * restores it from that file. The disk therefore needs space for the checkpoint as well as for
+     * the state and the Raft log.
      */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;

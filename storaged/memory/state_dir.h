@@ -53,9 +53,9 @@ struct memory_state_dir_options {
  * storaged can be reused, and removes directories left by nodes that no longer exist.
  *
  * The state directory is normally in memory_dir. The data directory is used instead if memory_dir
- * has too little space, is not writable, or contains another user's directory of the same name. It
- * is also used after a restart if the previous storaged used it. In these cases, errors refer to
- * the data directory.
+ * has too little space, is not writable, or contains another user's directory of the same name.
+ * Once storaged has fallen back to the data directory, it also uses that directory after a restart.
+ * Whenever the data directory is used, errors refer to it instead of memory_dir.
  *
  * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
  * memory_dir is not a directory.

@@ -35,14 +35,14 @@ struct replay {
     struct apply *apply;
     struct engine_snapshot *result;
     /*
-     * The sink that receives the forwarded snapshot items. This is the engine's sink while the
-     * backup is being loaded, and the caller's sink during the export.
+     * The sink to which snapshot items are passed on. While the backup is being loaded, this is the
+     * engine's sink. While the resulting state is being exported, it is the caller's sink.
      */
     struct engine_sink next;
     uint64_t created_ms; /* Creation time of the backup. */
     /*
-     * Revisions up to and including this revision keep their numbers. Later revisions are increased
-     * by `shift`.
+     * The last revision that keeps its number in the exported state. Each later revision is
+     * increased by `shift`.
      */
     uint64_t last_stable_revision;
     /*
@@ -130,9 +130,10 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * An empty entry has changed the revision, so it must be the first entry of a cluster that
-         * was itself restored from a backup. Revisions up to this entry keep their numbers in the
-         * export.
+         * Only one kind of empty entry changes the revision: the first entry after a restore. The
+         * cluster that was backed up must therefore itself have been restored from a backup. When
+         * the replayed state is exported, the revisions up to this entry keep their numbers, and
+         * only later revisions are shifted.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -2,9 +2,8 @@
  * Applies a backup's log suffix to the state in that backup. The log suffix consists of the log
  * entries after the backup's applied index (see snapshot/log_suffix.h).
  *
- * First, the entries are applied in a temporary engine with the old cluster's revision numbers. The
- * numbers must match, because a transaction condition can refer to the revision of an earlier
- * entry.
+ * First, the entries are applied in a temporary engine. Each entry must get the same revision as in
+ * the old cluster, because a transaction condition can refer to the revision of an earlier entry.
  *
  * Some of the entries may never have been committed, so the old cluster may have used their
  * revisions for other writes. replay_export() therefore shifts these revisions into an unused

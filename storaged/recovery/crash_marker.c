@@ -60,7 +60,8 @@ int crash_marker_install(int marker_fd, struct ms_err *err)
                               signals[i]);
         }
         /*
-         * If the handler was already installed, keep the signal action that the first call saved.
+         * Save the previous signal action, unless it is this module's own handler. In that case, an
+         * earlier call has already saved the original action.
          */
         if (previous.sa_handler != on_fatal_signal) {
             previous_actions[i] = previous;

@@ -21,13 +21,17 @@
 #include "storaged/engine/engine.h"
 #include "storaged/recovery/quarantine.h"
 
-/* Describes an engine for placeholder_begin(). An unreadable membership is left empty. */
+/*
+ * Fills *out with the information about the corrupt engine that placeholder_begin() needs. If the
+ * engine's membership cannot be read, the membership in *out is left empty.
+ */
 void placeholder_describe(struct engine *corrupt, uint32_t cluster_version,
                           struct engine_snapshot_info *out);
 
 /*
- * Creates a placeholder (an empty stand-in) for the state `corrupt`, records it in the quarantine
- * file, and logs the outcome. `cause` describes the corruption.
+ * Creates an empty stand-in (a placeholder) for the corrupt state that the `corrupt` argument
+ * describes. Records the placeholder in the quarantine file and logs the outcome. `cause` describes
+ * the corruption.
  *
  * Returns false if no repair is possible. That is the case if the cluster version is 1, there is no
  * other voter, the corrupt state is itself a placeholder, or the disk fails.
@@ -41,11 +45,17 @@ bool placeholder_begin(const struct ms_config *config, const struct engine_snaps
  */
 bool placeholder_is_used(const struct quarantine *quarantine);
 
-/* Turns a new engine into the placeholder for the state `info`. Returns the engine's errors. */
+/*
+ * Turns a new engine into a placeholder, which is an empty stand-in for this member's corrupt
+ * state. `info` describes the state that it stands in for. Returns the engine's errors.
+ */
 int placeholder_install(struct engine *engine, const struct engine_snapshot_info *info,
                         struct ms_err *err);
 
-/* Removes the closed placeholder, if there is one. Returns MS_EIO on failure. */
+/*
+ * Removes the placeholder (the empty state that stands in for a corrupt one), if there is one. Its
+ * engine must be closed. Returns MS_EIO on failure.
+ */
 int placeholder_remove(const struct ms_config *config, struct ms_err *err);
 
 #endif

@@ -222,8 +222,8 @@ int quarantine_keep_state(const struct ms_config *config, const struct engine *e
         rc = disk_dir_open(path, &dir_fd, err);
     }
     /*
-     * Require free space for two states: the saved copy of the diverged state, and the snapshot
-     * that the leader will send.
+     * Require free space for twice the size of the state. One half is for the saved copy of the
+     * diverged state, and the other half is for the snapshot that the leader will send.
      */
     if (rc == MS_OK && disk_dir_free_bytes(dir_fd) / 2 < state_bytes) {
         rc = ms_err_set(err, MS_ENOSPC, 0, "not enough disk space in %s", path);

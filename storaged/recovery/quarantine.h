@@ -10,7 +10,8 @@
  *      that snapshot and the log.
  *   4. The file is renamed to NODE_FILE_COPIED, which ends the quarantine.
  *
- * No step writes to the log, so the member keeps its entries, its term and its vote. The file is:
+ * No step writes to the log, so the member keeps its entries, its term and its vote. If the state
+ * is unreadable, an empty state (a placeholder) stands in for it during the repair. The file is:
  *
  *   offset size (little-endian)
  *        0    8  flags: 1 once the diverged state has been saved, 2 if a placeholder is in use
@@ -33,7 +34,9 @@
 struct quarantine {
     bool is_active;
     bool is_state_kept;
-    /* true if an empty state stands in for the unreadable one; see placeholder.h */
+    /*
+     * true if an empty state temporarily replaces this member's unreadable state; see placeholder.h
+     */
     bool has_placeholder;
     /* log index of the leader's snapshot to rebuild from; 0 if no snapshot has been received */
     raft_index index;
@@ -72,8 +75,9 @@ int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
 
 /*
- * Creates or empties NODE_DIR_DIVERGED, which keeps only the latest diverged state. May be called
- * from any thread. Returns MS_ENOSPC or MS_EIO on failure.
+ * Creates or empties NODE_DIR_DIVERGED. That directory holds a copy of this member's state from the
+ * last time that it differed from the other members' state. May be called from any thread. Returns
+ * MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err);
 
@@ -94,9 +98,9 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
                          struct ms_err *err);
 
 /*
- * Moves the databases of a closed on-disk engine to NODE_DIR_DIVERGED. If that directory already
- * holds data from an earlier attempt, deletes the engine's databases instead. Returns MS_ENOSPC or
- * MS_EIO on failure.
+ * Moves the databases of a closed on-disk engine to NODE_DIR_DIVERGED, the directory that keeps a
+ * diverged state for the operator. If an earlier attempt has already saved data there, deletes the
+ * engine's databases instead. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
 

@@ -21,8 +21,9 @@
 #include "storaged/rocks/private.h"
 
 /*
- * Size of one part of a large batch. Parts are small because RocksDB can hold many of them in
- * memory at once: one per SST file during an iteration or compaction.
+ * A large batch is written in parts of this size. The parts must be small, because RocksDB can hold
+ * many of them in memory at once. During an iteration or compaction, it can hold one part per SST
+ * file.
  */
 #define PART_BYTES ((size_t)64 << 10)
 
@@ -41,8 +42,8 @@ bool rocks_engine_needs_staging(const struct rocks_engine *engine,
                                 const struct engine_batch_size *size)
 {
     /*
-     * Never split a batch into parts on a read-only disk (in_overlay). The parts could not be
-     * flushed, so they would increase memory use instead of reducing it.
+     * Never split a batch into parts if the disk is read-only (in_overlay). Splitting saves memory
+     * only if the parts can be flushed to disk. Without flushes, it would increase memory use.
      */
     return size->touches_keys_once && !engine->in_overlay &&
            COPIES * size->bytes + OPERATION_BYTES * size->operations > engine->batch_bytes_max;
@@ -54,7 +55,10 @@ static void part_name(uint64_t number, uint8_t dst[NAME_BYTES])
     ms_be_put_u64(dst + PREFIX_BYTES, number);
 }
 
-/* Stores the pending write batch as the next part, and frees the memory of its changes. */
+/*
+ * Saves the pending RocksDB write batch, without executing it, as the next part of a large batch.
+ * Then frees the memory of the saved changes.
+ */
 static int store_part(struct rocks_engine *engine, struct ms_err *err)
 {
     const struct rocks_slice part = rocks_batch_encoded(engine->batch);
@@ -79,7 +83,10 @@ int rocks_engine_stage(struct rocks_engine *engine, struct ms_err *err)
     return rocks_batch_bytes(engine->batch) < PART_BYTES ? MS_OK : store_part(engine, err);
 }
 
-/* Executes the part at the iterator's position and all parts after it. */
+/*
+ * Executes saved parts of a large write batch, from the iterator's position to the last part. This
+ * is step 3 at the top of this file.
+ */
 static int publish(struct rocks_engine *engine, struct rocks_iter *parts, struct ms_err *err)
 {
     int rc;
@@ -129,7 +136,10 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
     rocks_batch_remove_range(engine->batch, ROCKS_LAYOUT_META, first, sizeof(first), end,
                              sizeof(end));
     engine->meta.is_publishing = false;
-    /* The next flush compacts the meta column family, which frees the disk space of the parts. */
+    /*
+     * This write deletes the saved parts of the large batch. Their disk space is freed by the next
+     * flush, which compacts the meta column family.
+     */
     return rocks_engine_write_batch(engine, err);
 }
 

@@ -14,8 +14,9 @@
 #include "common/file.h"
 
 /*
- * Returns true if the read-only overlay needs a link to the named file. Links are needed for SST
- * files and for the files that list the SST files. RocksDB recreates all other files.
+ * Returns true if the named file needs a symbolic link in the overlay, a writable directory that
+ * stands in for a database on a read-only disk. Links are needed for SST files and for the files
+ * that list the SST files. RocksDB recreates all other files.
  */
 static bool is_needed(const char *name)
 {
@@ -74,7 +75,10 @@ void rocks_overlay_fini(const struct rocks_overlay *overlay)
 {
     int fd = open(overlay->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
-    /* Errors are ignored, because leftover links use almost no space. */
+    /*
+     * Errors are ignored. The overlay's links to the database files use almost no space, so it is
+     * harmless to leave them behind.
+     */
     (void)ms_dir_remove_files(fd, NULL, overlay->path, NULL);
     ms_file_close(fd);
     (void)rmdir(overlay->path);

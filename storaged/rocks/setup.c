@@ -16,8 +16,8 @@
 #include "storaged/rocks/state_dir.h"
 
 /*
- * Number of write buffers that must fit into the disk space reserve: two for each of the two large
- * column families.
+ * The disk space reserve is normally at least as large as this many RocksDB write buffers. The
+ * number allows two buffers for each of the two large column families.
  */
 #define RESERVE_BUFFERS 4
 
@@ -61,9 +61,9 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
     /*
-     * On a read-only disk, MS_EUNAVAILABLE means that the log ends with a torn write that cannot be
-     * truncated now. Report MS_EIO instead, because opening can succeed once the disk is writable
-     * again.
+     * Turn MS_EUNAVAILABLE into MS_EIO, because the real problem is the read-only disk. Here
+     * MS_EUNAVAILABLE means that the log ends with a torn write, which cannot be truncated on such
+     * a disk. Opening the log can succeed once the disk is writable again.
      */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }

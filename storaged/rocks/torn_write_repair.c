@@ -109,7 +109,10 @@ static bool begins_write(const struct log_bytes *log, size_t at)
     return log->data[at + 6] == RECORD_FULL || log->data[at + 6] == RECORD_FIRST;
 }
 
-/* Returns true if a valid record that begins a write starts after `at` in the same block. */
+/*
+ * Searches the rest of the block after offset `at`. Returns true if it contains a valid record that
+ * is the first or only record of a write.
+ */
 static bool begins_in_block(const struct log_bytes *log, size_t at)
 {
     while (++at + HEADER_BYTES <= log->len_bytes && at % BLOCK_BYTES != 0) {

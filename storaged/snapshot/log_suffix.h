@@ -10,8 +10,8 @@
  *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
  *
  * Membership changes and the first entry of each term are stored without data, because they are
- * meaningless to a restored cluster. A restore does not copy these records into the engine. It
- * applies the entries that they contain (offline/replay.h).
+ * meaningless to a restored cluster. A restore does not copy any log suffix record into the engine.
+ * Instead, it applies the log entry in each record (offline/replay.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
@@ -27,8 +27,8 @@
 /*
  * Prepares the header *info for a backup that includes unapplied log entries.
  *
- * If the node has applied nothing, *info counts the first log entry as applied. That is safe,
- * because a leader's initial entry does not change the store.
+ * If the node has applied nothing, *info records the first log entry as applied anyway. That is
+ * safe, because it is a leader's initial entry, which does not change the store.
  *
  * If an unapplied entry raises the cluster version, info->cluster_version is raised too, so that an
  * older release rejects the backup.

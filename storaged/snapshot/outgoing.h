@@ -4,9 +4,9 @@
  * Each transfer to a follower is called a session. A session keeps its snapshot file open, so the
  * data stays readable even if the file is removed.
  *
- * The owner thread reads chunks directly into the IPC ring. These reads rarely wait for the disk,
- * because the chunks were recently written or read ahead. Even a slow read does not delay Raft
- * commits, because a different thread writes the Raft log.
+ * The thread that calls this module reads chunks directly into the IPC ring. These reads rarely
+ * wait for the disk, because the chunks were recently written or read ahead. Even a slow read does
+ * not delay Raft commits, because a different thread writes the Raft log.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
 #define METASTORE_STORAGED_SNAPSHOT_OUTGOING_H
@@ -75,8 +75,8 @@ void snapshot_outgoing_collect(struct snapshot_outgoing *out);
 bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
                                        const struct snapshot_file *file);
 /*
- * Returns true if a corrupt snapshot has been quarantined since the last call. The caller should
- * then create a new snapshot.
+ * Returns true if a snapshot has been found corrupt and taken out of use since the last call. The
+ * caller should then create a new snapshot.
  */
 bool snapshot_outgoing_needs_replacement(struct snapshot_outgoing *out);
 
@@ -112,8 +112,8 @@ void snapshot_outgoing_reject_waiting(struct snapshot_outgoing *out);
  * Returns the lowest index of any snapshot that is being sent, or 0 if none is being sent. The
  * caller should keep the log entries after that index, because the follower needs them next.
  *
- * A transfer is ignored once those entries grow too large (see SNAPSHOT_OUTGOING_LOG_FACTOR), so
- * that a slow follower cannot block log compaction forever.
+ * If the entries after a snapshot grow too large (see SNAPSHOT_OUTGOING_LOG_FACTOR), that snapshot
+ * no longer counts toward the result. Otherwise a slow follower could block log compaction forever.
  */
 raft_index snapshot_outgoing_lowest_index(const struct snapshot_outgoing *out,
                                           struct log_store *store);

@@ -62,8 +62,9 @@ void snapshot_requests_init(struct snapshot_requests *requests,
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
- * Queues a snapshot request, or fails the request immediately if the queue is full. The request's
- * minimum index is raised to at least `applied`, which is the current applied index.
+ * Queues a snapshot request, or fails the request immediately if the queue is full. The snapshot
+ * must include at least the entries up to `applied`, the current applied index, even if the request
+ * asks for a lower index.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                            const struct ms_control_take_snapshot *req, raft_index applied);
@@ -78,9 +79,9 @@ bool snapshot_requests_run(struct snapshot_requests *requests, const struct snap
                            struct ms_instant now);
 
 /*
- * Marks all requests for a backup that includes unapplied log entries as begun. Returns true if
- * there are any. The caller must then start the backup and pass its outcome to
- * snapshot_requests_complete_backup() or snapshot_requests_fail().
+ * Returns true if there are requests for a backup that includes unapplied log entries, and sets the
+ * `begun` flag of all those requests. After a true result, the caller must start the backup and
+ * pass its outcome to snapshot_requests_complete_backup() or snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 

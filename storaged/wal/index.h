@@ -33,8 +33,8 @@ struct wal_conf_location {
 /*
  * In-memory index of the batches in one segment. Each element of `locations` holds a batch's block
  * number and its lowest log index (`lowest`). Both values are strictly ascending, because a batch
- * is dropped once all its entries are overwritten. An entry is in the last batch whose `lowest`
- * does not exceed the entry's index.
+ * is dropped once all its entries are overwritten. To find an entry, take the batches whose
+ * `lowest` does not exceed the entry's index. The entry is in the newest of them.
  */
 struct wal_index {
     struct wal_batch_location *locations;

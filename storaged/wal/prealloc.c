@@ -1,7 +1,7 @@
 /*
  * The thread that preallocates and recycles WAL segments.
  *
- * The lock protects the shared counters and is never held during file I/O.
+ * A lock protects the shared counters. It is never held during file I/O.
  */
 #include "storaged/wal/prealloc.h"
 
@@ -89,7 +89,8 @@ static void prealloc_retire(struct wal_prealloc *prealloc, uint64_t end)
 
         if (wal_segment_retire(&prealloc->disk, prealloc->oldest, name, NULL) != MS_OK) {
             /*
-             * Ignore the failed rename. If the segment still exists, the next startup retires it.
+             * Ignore the failed rename. If the segment still exists, the next startup recycles or
+             * deletes it.
              */
             continue;
         }
@@ -136,8 +137,9 @@ struct prealloc_task {
  * Checks that enough disk space is free for other files, such as snapshots, and for a new segment
  * if the task needs one.
  *
- * If space is short, deletes the old segment files that were kept for recycling, except for one
- * that can become the new segment. Returns MS_ENOSPC if space is still short.
+ * If space is short, deletes the old segment files that were kept for recycling. If the task needs
+ * a new segment, one of those files is kept for that purpose. Returns MS_ENOSPC if space is still
+ * short.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)

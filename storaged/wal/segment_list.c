@@ -119,8 +119,8 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
         return rc;
     }
     /*
-     * Drop cached pages, because a checkpoint record whose sync failed may be in the page cache but
-     * not on disk.
+     * Drop the cached pages, so that the reads below return what is really on disk. If the sync of
+     * a checkpoint record failed, that record may exist only in the page cache.
      */
     (void)posix_fadvise(fd, 0, WAL_BATCHES_AT, POSIX_FADV_DONTNEED);
     rc = wal_window_init(&window, fd, &inner);

@@ -16,7 +16,10 @@ struct ctl_command {
     const char *details;
     /* Handler of a data command (a command that uses the etcd API). NULL for all other commands. */
     data_command_fn *run_data;
-    /* Handler that is called if run_data is NULL. Returns the exit status. */
+    /*
+     * Handler of a command that does not use the etcd API (run_data is NULL). Returns the exit
+     * status.
+     */
     int (*run)(const struct arguments *arguments);
 };
 

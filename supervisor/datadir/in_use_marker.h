@@ -51,9 +51,10 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
                         const struct ms_config *config);
 
 /*
- * Starts writing the marker in the background, unless it is already written or being written. Call
- * this once entries have been applied. Never blocks. Sets datadir->was_used when the marker is
- * durable. A failure is logged once, and the next call retries.
+ * Starts writing the in-use marker in the background. The marker records in the identity file that
+ * this node has applied log entries, so call this function once that is true. Does nothing if the
+ * marker is already written or being written. Never blocks. Sets datadir->was_used when the marker
+ * is durable. A failure is logged once, and the next call retries.
  */
 void in_use_marker_write(struct in_use_marker *marker);
 

@@ -90,7 +90,7 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
         world_break(world, "unknown option or not a number: %s=%s", key, value);
     } else if (strcmp(key, "index") == 0) {
         plan->index = number;
-        plan->bootstrap |= number > 0; /* index=0 is the same as omitting the option. */
+        plan->bootstrap |= number > 0; /* index=0 does not request a bootstrap. */
     } else if (strcmp(key, "inflight") == 0 && number > 0 && number <= INFLIGHT_DEFAULT) {
         plan->options.max_inflight_messages = (uint32_t)number;
     } else if (strcmp(key, "max-committed-size-per-ready") == 0) {

@@ -210,8 +210,8 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
         buffer_add(out, " Rejected (Hint: %" PRIu64 ")", message->reject_hint);
     }
     /*
-     * Omit the commit index of a vote message. The scripts' expected output comes from
-     * etcd-io/raft, which, unlike this Raft core, does not send that field.
+     * Print the commit index, except in a vote message (where commit_term is set). The scripts'
+     * expected output comes from etcd-io/raft, whose vote messages carry no commit index.
      */
     if (message->commit != 0 && message->commit_term == 0) {
         buffer_add(out, " Commit:%" PRIu64, message->commit);

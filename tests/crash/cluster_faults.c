@@ -373,9 +373,10 @@ static size_t pick_spare(const struct faults *faults)
 }
 
 /*
- * Tries a membership change once, on a healthy member, while faults are still active. About half of
- * the calls skip the attempt at random. Returns true only if the change is known to have succeeded.
- * An attempt can be rejected to protect the quorum, or can have an unknown outcome.
+ * Makes at most one attempt at a membership change while faults are still active. The request goes
+ * to a healthy member. About half of the calls, chosen at random, make no attempt. Returns true
+ * only if the change is known to have succeeded. An attempt can be rejected to protect the quorum,
+ * or can have an unknown outcome.
  */
 static bool try_change_during_faults(struct faults *faults, size_t position, bool add)
 {

@@ -61,8 +61,8 @@ enum victim {
 static const char *const victim_names[VICTIM_COUNT] = {"raftd", "storaged", "apid"};
 
 /*
- * This liveness deadline is shorter than the default, so that the supervisor replaces several
- * suspended workers even in a short run.
+ * Time after which the supervisor replaces a worker that does not respond. It is shorter than the
+ * default, so that several suspended workers get replaced even in a short run.
  */
 #define LIVENESS_DEADLINE_MS "600"
 

@@ -18,8 +18,9 @@
 #define SECTORS_PER_PAGE (PAGE_BYTES / SECTOR_BYTES)
 
 /*
- * A simulated power cut tears one in PAGES_PER_TORN pages. Each sector of a torn page is kept or
- * lost independently. One in SECTORS_PER_TORN sectors is itself only partly written.
+ * In a simulated power cut, a page is torn with probability 1/PAGES_PER_TORN. Each sector of a torn
+ * page is kept or lost independently. A sector is itself only partly written with probability
+ * 1/SECTORS_PER_TORN.
  */
 #define PAGES_PER_TORN   4
 #define SECTORS_PER_TORN 8
@@ -60,8 +61,8 @@ struct image {
     struct journal *journal;
     struct file *files; /* Indexed by file number, with JOURNAL_FILES_MAX elements. */
     /*
-     * Number of journal operations replayed so far. The last replayed operation counts as still in
-     * progress.
+     * Number of recorded file operations that have been replayed so far. The last replayed
+     * operation counts as still in progress.
      */
     size_t position;
     uint64_t tried;

@@ -48,8 +48,7 @@ bool image_advance(struct image *image);
 size_t image_position(const struct image *image);
 
 /*
- * Returns the number of the last workload step that was started in the part of the journal replayed
- * so far.
+ * Returns the number of the last workload step that had started by the current point of the replay.
  */
 uint64_t image_tried(const struct image *image);
 
@@ -67,8 +66,8 @@ uint64_t image_acked(const struct image *image);
 void image_cut(struct image *image, enum cut cut, uint64_t *random, const char *path);
 
 /*
- * Replays the rest of the journal, which must end with an OP_REREAD for `file`. Then rewrites the
- * file at `path`, omitting the writes that were lost when an fsync failed.
+ * Replays the remaining recorded file operations. The last one must be an OP_REREAD for `file`.
+ * Then rewrites the file at `path`, omitting the writes that were lost when an fsync failed.
  */
 void image_reread(struct image *image, uint32_t file, const char *path);
 

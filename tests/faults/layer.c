@@ -297,9 +297,9 @@ static int do_open(int dir_fd, const char *path, int flags, mode_t mode)
     } else if (!layer_should_fail(CALL_OPEN)) {
         if ((flags & (existed ? O_TRUNC : O_CREAT)) != 0) {
             /*
-             * If a simulated SIGKILL is due, exit before open() creates or truncates the file. The
-             * usual check runs when the operation is recorded, which for open() is after the file
-             * has changed.
+             * If a simulated SIGKILL is due, exit now, before open() creates or truncates the file.
+             * The usual check for a due kill runs when an operation is recorded. That is too late
+             * for open(), which is recorded only after it has changed the file.
              */
             exit_if_kill_due();
         }
@@ -532,8 +532,8 @@ ssize_t pwrite64(int fd, const void *data, size_t len_bytes, off64_t offset)
 
 /*
  * Replaces writev(). For a file whose operations are recorded, each buffer becomes a separate
- * write. A power cut can then keep only some of the buffers, but that is also true of a real
- * writev().
+ * write. As with a real writev(), some of the buffers might survive a power cut while others are
+ * lost.
  */
 ssize_t writev(int fd, const struct iovec *chunks, int count)
 {

@@ -93,7 +93,10 @@ static bool parse_call(struct arguments *arguments, const char *name)
     return false;
 }
 
-/* Enables all parts of the test (cuts, kills and failures) if --part was not given. */
+/*
+ * Enables all parts of the test (power cuts, process kills and failing calls) if --part was not
+ * given.
+ */
 static void default_parts(struct arguments *arguments)
 {
     for (size_t i = 0; i < SWEEP_PARTS; i++) {

@@ -26,17 +26,17 @@
 #define CUTS_PER_POINT 4
 
 /*
- * The workload is resumed after about one in CUTS_PER_RESUME power cuts. Each such resumed run gets
- * about CUTS_AFTER_RESUME further power cuts. A run that resumes after a process kill gets about
- * CUTS_AFTER_KILL power cuts.
+ * After about one in CUTS_PER_RESUME simulated power cuts, the test restarts the workload on the
+ * surviving files. It then simulates about CUTS_AFTER_RESUME further power cuts in the restarted
+ * run. If the workload was restarted after a process kill, that number is CUTS_AFTER_KILL.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
 #define CUTS_AFTER_KILL   6
 
 /*
- * One in CUTS_PER_EXTREME power cuts loses all unsynced changes. A power cut that keeps all changes
- * is half as likely.
+ * One in CUTS_PER_EXTREME power cuts loses all unsynced changes. One in 2 * CUTS_PER_EXTREME keeps
+ * all of them.
  */
 #define CUTS_PER_EXTREME 4
 
@@ -48,7 +48,8 @@ struct run {
     struct tally *tally;
     uint64_t random;
     struct place live; /* Directories in which the workload runs. */
-    struct place cut;  /* Directories left by a simulated power cut. */
+    /* Directories that hold the files as a simulated power cut would leave them. */
+    struct place cut;
     const char *part;
     /*
      * If true, each run with an injected call failure starts from the files left by a process that
@@ -160,8 +161,8 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of the `total` test cases fit in the budget options->effort. The budget counts
- * how often the workload's files are reopened. One test case reopens them `reopenings` times.
+ * Returns how many of the `total` test cases to run. options->effort limits the total number of
+ * times that the workload's files are reopened, and each test case reopens them `reopenings` times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -311,8 +312,8 @@ static bool sweep_cuts(struct run *run)
 /* ---- kills ----------------------------------------------------------------------------------- */
 
 /*
- * Kills the workload's process before its nth file operation. Then resumes the workload in a new
- * process, and checks power cuts in the resumed run.
+ * Kills the workload's process before its nth file operation, and resumes the workload in a new
+ * process. Then checks that the data would survive power cuts during the resumed run.
  */
 static bool kill_at(struct run *run, uint64_t nth)
 {
@@ -517,8 +518,8 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
                                     .no_direct_io = run->workload->no_direct_io};
     end = child_run(run->workload, &run->live, journal, image);
     /*
-     * Do not count an exit with MS_EIO as a crash. This matches the real supervisor, which keeps
-     * the in-memory state after a disk error but not after a crash.
+     * Do not count an exit with MS_EIO as a crash. The real supervisor makes the same distinction:
+     * it keeps the in-memory state after a disk error, but discards it after a crash.
      */
     run->live.crashed = result->status != MS_OK && result->status != MS_EIO;
     *fired = journal->fired > 0;
@@ -547,8 +548,9 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /*
-     * A persistent failure makes a run slower, because the code under test waits for the failure to
-     * end. Such a run therefore uses more of the budget options->effort.
+     * Count a run with a persistent failure as more expensive, so that fewer such runs fit into
+     * options->effort. These runs are slower, because the code under test waits for the failure to
+     * end.
      */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
@@ -557,8 +559,8 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * A run without faults makes `total` calls. Test a random sample of those calls, and test
-         * every call beyond them.
+         * Test only a random sample of the first `total` calls, which is the number of calls in a
+         * run without faults. If a run makes more calls than that, test each of the extra calls.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;

@@ -12,7 +12,7 @@
 
 enum sweep_part {
     SWEEP_CUTS,     /* Power cuts. */
-    SWEEP_KILLS,    /* Process kills, followed by power cuts in the next process. */
+    SWEEP_KILLS,    /* Process kills, then power cuts during the resumed run. */
     SWEEP_FAILURES, /* Failing system calls and allocations. */
     SWEEP_PARTS,
 };
@@ -23,11 +23,14 @@ struct sweep_options {
     enum call call; /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
     /*
-     * Budget for each part of the test, or 0 for no limit. Each part reopens a workload's files at
-     * most effort / cost times, where `cost` is a field of the workload.
+     * Limit on the work in each part of the test, or 0 for no limit. Each part reopens a workload's
+     * files at most (effort / workload->cost) times.
      */
     uint64_t effort;
-    /* Number of processes that share the workload's test cases for kills and failing calls. */
+    /*
+     * Number of processes among which the workload's test cases are divided. This applies to the
+     * cases that simulate a kill or a failing call.
+     */
     uint64_t shards;
     /*
      * Number of this process among the processes that share the workload. Process 0 also simulates

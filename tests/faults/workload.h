@@ -29,8 +29,8 @@ struct workload {
     const char *name;
     bool no_direct_io; /* If true, the simulated file system does not support O_DIRECT. */
     /*
-     * True if place.data represents a directory in memory rather than on disk. Power cuts are then
-     * not tested.
+     * True if the workload's data directory (the `data` field of struct place) stands for a
+     * directory in memory rather than on disk. Power cuts are not tested for such a workload.
      */
     bool in_memory;
     unsigned cost;      /* Relative cost of reopening the workload's files once. */

@@ -82,8 +82,8 @@ void disk_write(struct disk *disk, struct record_list *records);
 /* Discards all pending records. */
 void disk_lose(struct record_list *records);
 /*
- * Stores `machine` as the disk's snapshot and compacts the log up to index keep_after. Does nothing
- * unless `machine` is newer than the current snapshot.
+ * Stores the state machine `machine` as the disk's snapshot, and compacts the log up to index
+ * keep_after. Does nothing unless that state is newer than the current snapshot.
  */
 void disk_snapshot(struct disk *disk, const struct machine *machine, raft_index keep_after);
 /*

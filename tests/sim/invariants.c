@@ -188,8 +188,8 @@ static bool on_disk(struct sim *sim, node_id id, raft_index index, raft_term ter
     }
     if (index <= node->disk.snapshot.applied || index < node->disk.log.base_index) {
         /*
-         * The node has a snapshot or has compacted its log beyond this index. The entry needs no
-         * check, because it was already checked when it was applied.
+         * The entry at `index` is covered by the node's snapshot, or has been compacted out of its
+         * log. The entry needs no check here, because it was checked when it was applied.
          */
         return true;
     }

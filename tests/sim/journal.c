@@ -157,8 +157,8 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
         }
         if (added >= max_records) {
             /*
-             * The limit on records is reached. The next call to journal_send() determines whether
-             * this write needs more records.
+             * This call has added as many records as it is allowed to. The next call to
+             * journal_send() checks whether any part of this write remains to be sent.
              */
             break;
         }
@@ -171,9 +171,9 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * Returns true if the last item of the log on disk, given by index `last` and term `term`, is an
- * entry or snapshot of `write`. Sets *entries to the number of that write's entries that are on
- * disk.
+ * Returns true if the log on disk ends within `write`, at one of its entries or at its snapshot.
+ * `last` and `term` are the index and term at which the log on disk ends. Sets *entries to the
+ * number of the write's entries that are on disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {

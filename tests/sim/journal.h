@@ -3,8 +3,8 @@
  * yet.
  *
  * The rules match raftd's real log client. Each write is kept until it is durable. After storaged
- * restarts, writes are resent from the end of its log. The commit index is written together with
- * entries or votes, and never causes a write by itself.
+ * restarts, the writes that are missing from its log are sent again. The commit index is written
+ * together with entries or votes, and never causes a write by itself.
  */
 #ifndef METASTORE_TESTS_SIM_JOURNAL_H
 #define METASTORE_TESTS_SIM_JOURNAL_H
@@ -39,7 +39,7 @@ STAILQ_HEAD(write_list, write);
 
 struct journal {
     struct write_list writes; /* The pending writes, oldest first. */
-    /* The first write whose records have not all been sent to storaged. */
+    /* The first element of `writes` that has not been completely sent to storaged. */
     struct write *unsent;
     uint64_t sent_seq;
     uint64_t durable_seq;

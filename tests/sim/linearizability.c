@@ -198,10 +198,7 @@ static void report_violation(struct lin_report *report, const char *what,
 static void check_revisions(const struct lin_operation *const *sorted, size_t count,
                             struct lin_report *report)
 {
-    /*
-     * The most recently invoked write among those with a lower revision than the revision being
-     * checked.
-     */
+    /* Of all writes below the revision being checked, the write that was invoked last. */
     const struct lin_operation *latest = NULL;
     size_t next;
 
@@ -343,7 +340,10 @@ static void shrink_end(struct shrink *shrink)
     }
     qsort(returns, high, sizeof(*returns), by_number);
     while (low + 1 < high) {
-        /* Invariant: the history with the first `high` responses is not linearizable. */
+        /*
+         * Invariant: the history is not linearizable when it is cut off after its first `high`
+         * responses.
+         */
         size_t middle = low + (high - low) / 2;
 
         if (still_violated(shrink, history_at(shrink, returns[middle - 1]))) {
@@ -415,8 +415,8 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * Try again, this time keeping the revisions of the writes. Without the revisions,
-                 * the first check had more orders to search and might have hit the search limit.
+                 * The first check omitted the revisions of the writes, so it had more orders to
+                 * search and might have hit the search limit. Try again with the revisions kept.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);

@@ -11,7 +11,7 @@ uint64_t lin_mix(uint64_t number)
     return number ^ (number >> 31);
 }
 
-/* Returns the smallest revision above `last` that does not appear in the history. */
+/* Returns the smallest revision above `last` that no recorded client operation mentions. */
 static uint64_t unnamed_revision(const struct lin_items *items, uint64_t last)
 {
     size_t low = 0;
@@ -132,7 +132,7 @@ enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *s
 
 /* ---- preparation ----------------------------------------------------------------------------- */
 
-/* What the history shows about a value that a GET returned. */
+/* Facts about one value that a GET returned, collected from the history of operations. */
 struct binding {
     uint64_t revision; /* The revision that a GET returned with the value, or 0. */
     size_t puts;       /* Number of PUTs that wrote the value. */
@@ -348,7 +348,11 @@ static int by_named_revision(const void *a, const void *b)
     return order != 0 ? order : order_of(left->item, right->item);
 }
 
-/* Fills items->named with the revisions that completed operations depend on. */
+/*
+ * Fills items->named with the revision that each completed operation depends on. That is the
+ * expected revision if the operation has a revision condition, and otherwise the revision in its
+ * response.
+ */
 static void collect_named(struct lin_items *items)
 {
     for (uint32_t i = 0; i < items->count; i++) {

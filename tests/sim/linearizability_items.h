@@ -52,14 +52,15 @@ struct lin_item {
     bool ordered;
 };
 
-/* A revision that appears in the history. */
+/* A revision that appears in the recorded client operations. */
 struct lin_mention {
     uint64_t revision;
-    uint64_t shown_with; /* The value that a GET returned with this revision. */
+    uint64_t shown_with; /* The value returned by a GET that reported this revision. */
     bool owned;          /* True if the write that produced this revision is known. */
     bool shown;
     /*
-     * True if a precondition on this revision held, which proves that a PUT produced the revision.
+     * True if some operation's precondition required this revision and was satisfied. That proves
+     * that a PUT produced the revision.
      */
     bool of_put;
 };
@@ -75,12 +76,12 @@ struct lin_named {
 
 struct lin_items {
     /*
-     * The key's operations, sorted by invocation time. The lists of completed and pending
-     * operations use the same order.
+     * The key's operations, sorted by invocation time. The separate lists of completed and of
+     * pending operations are also sorted by that time.
      */
     struct lin_item *items;
     size_t count;
-    /* The completed operations that depend on a specific revision, sorted by that revision. */
+    /* The revisions that the operations mention, in ascending order. */
     struct lin_mention *mentions;
     size_t mention_count;
     /* The revisions that appear in the history but cannot be attributed to a specific write. */
@@ -97,12 +98,13 @@ struct lin_items {
 /* How an operation relates to a state of its key. */
 enum lin_fit {
     /*
-     * The operation cannot run in this state. This value is also used if an operation without a
-     * response would have no effect.
+     * The operation cannot run in this state. An operation that never got a response is also
+     * classified this way if it would leave the state unchanged.
      */
     LIN_FIT_NEVER,
-    LIN_FIT_NOTHING, /* The operation matches the state and does not change it. */
-    LIN_FIT_CHANGE,  /* The operation matches the state and changes it. */
+    /* The operation is consistent with the key's current state, and leaves that state unchanged. */
+    LIN_FIT_NOTHING,
+    LIN_FIT_CHANGE, /* The operation can run in this state of the key, and changes the state. */
 };
 
 /* Returns a 64-bit hash of a number. */

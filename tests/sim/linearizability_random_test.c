@@ -39,7 +39,7 @@ struct cell {
 /* An operation and the time at which it takes effect. */
 struct planned {
     struct lin_operation operation;
-    uint64_t effect; /* UINT64_MAX if the operation never takes effect. */
+    uint64_t effect; /* Time at which the operation takes effect, or UINT64_MAX if it never does. */
 };
 
 static struct planned planned[HISTORY_MAX];
@@ -384,8 +384,8 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
     expect_accepted(2209, &limits);
     expect_accepted(2821, &limits);
     /*
-     * For this seed, the first search reaches its limit. The search succeeds only in a retry that
-     * postpones a write without a response.
+     * For this seed, the first search reaches its limit. The search succeeds only in a retry, which
+     * picks a write that got no response and moves its invocation to a later time.
      */
     expect_accepted(41180, &limits);
 }

@@ -37,7 +37,8 @@
 #include "tests/sim/linearizability_items.h"
 
 enum {
-    VISITS_INITIAL = 256, /* Initial capacity of the visit table. Must be a power of two. */
+    /* Initial capacity of the table of visited search nodes. Must be a power of two. */
+    VISITS_INITIAL = 256,
     RETRIES_MAX = 3
 };
 
@@ -52,11 +53,14 @@ struct visit {
     /* The operation that led to this search node, or LIN_NOTHING at the root. */
     uint32_t item;
     /*
-     * The latest visit on the search path that was reached through an operation without a response.
-     * This can be the current visit.
+     * Identifies the most recent step on the search path that added a pending operation (one
+     * without a response). The value is the visit record of that step, which can be this record.
      */
     uint32_t last_pending;
-    /* The value of last_pending in the visit record of the parent search node. */
+    /*
+     * Like last_pending, but excluding the current visit. It is the value of last_pending in the
+     * parent's record.
+     */
     uint32_t previous_pending;
     bool on_stack; /* True while the visited search node is on the search stack. */
 };
@@ -70,9 +74,15 @@ struct node {
      * Earliest return time of the completed operations that were already tried at this search node.
      */
     uint64_t earliest_return;
-    /* Length of search.trail before the operation that led to this search node was added. */
+    /*
+     * Length of the linearization (search.trail) just before the search added the operation that
+     * led to this node.
+     */
     size_t trail;
-    /* Number of operations at the start of items.named that are already in the linearization. */
+    /*
+     * Number of operations at the start of items.named that are already in the linearization. That
+     * array lists the operations that depend on a specific revision.
+     */
     size_t named;
     /*
      * Index of this search node's record in search.visits, or LIN_NOTHING if the node has no
@@ -91,21 +101,24 @@ struct node {
      */
     bool pending;
     /*
-     * True if this search node was reached through a write without a response, and no operation has
-     * depended on that write yet.
+     * True if the search reached this node by applying a write whose client got no response, and no
+     * later operation has depended on that write yet.
      */
     bool idle;
 };
 
 /*
- * A write that a retry of the search should place later. The write has no response, so it could
- * have taken effect at any time. The failed search placed it too early to explain a later
- * operation.
+ * A write that must come later in the linearization when the search is retried. The write got no
+ * response, so it could have taken effect at any time. The failed search placed the write so early
+ * that it could not explain the result of a later operation.
  */
 struct postponement {
-    /* The write's index in the input array, or SIZE_MAX if there is no write to postpone. */
+    /*
+     * Index in the input array of the write that the next search attempt should place later, or
+     * SIZE_MAX if there is none.
+     */
     size_t place;
-    uint64_t until; /* The invocation time of the operation that needed the postponed write. */
+    uint64_t until; /* The invocation time of the later operation that the write must explain. */
 };
 
 struct search {
@@ -119,16 +132,21 @@ struct search {
      */
     uint32_t *trail;
     size_t trail_length;
-    struct lin_hash ordered_hash; /* Hash of the set of completed operations in `trail`. */
+    /* Hash of the set of completed operations in the linearization built so far (`trail`). */
+    struct lin_hash ordered_hash;
     struct visit *visits;
-    uint32_t *buckets;     /* Hash table with chaining: the first visit of each bucket. */
+    /*
+     * Hash table of the visited search nodes. Each element is the index in `visits` of the first
+     * record in that bucket's chain.
+     */
+    uint32_t *buckets;
     size_t visit_capacity; /* Number of elements in both `visits` and `buckets`. */
     size_t visit_count;
     const struct lin_limits *limits;
     uint64_t steps;
     /*
-     * The smallest number of completed operations that remained to be ordered at any dead end so
-     * far.
+     * Measures how far the search has gotten. At each dead end, some completed operations are still
+     * unordered. This is the smallest such count so far.
      */
     size_t fewest_left;
     struct postponement postponement;
@@ -209,8 +227,9 @@ static int grow_visits(struct search *search)
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
     /*
-     * Stop at the first visit that is still on the search stack. The current node descends from
-     * that visit, so it has used all of that visit's pending writes.
+     * The loop can stop at the first earlier search node (visit) that is still on the search stack.
+     * That node is an ancestor of the current node, so the current node has used all of the
+     * ancestor's pending writes.
      */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
@@ -423,21 +442,25 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 }
 
 /*
- * Returns true if the search can skip `item` as the next operation. That is the case if `item`
- * would overwrite a write that has no response and that no operation has observed. Another branch
- * of the search omits that write and reaches the same state.
+ * Returns true if the search does not need to try `item` as the next operation. This is the case if
+ * `item` would overwrite a write that got no response and that no operation has observed. The order
+ * would be redundant, because the search also tries omitting that write, which leads to the same
+ * state.
  */
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
 {
-    /* `idle` is never set for the root node, so the parent at depth - 2 exists. */
+    /*
+     * The parent node is at array index depth - 2. It exists, because `idle` is never set for the
+     * root node.
+     */
     return node->idle &&
            lin_item_fit(item, &search->nodes[search->depth - 2].state) == LIN_FIT_CHANGE;
 }
 
 /*
- * Returns true if an operation that is not in the linearization yet requires a revision lower than
- * `revision`.
+ * Returns true if it is too early to add `item` to the linearization at `revision`. That is the
+ * case if another operation has not been added yet and depends on a lower revision.
  */
 static bool comes_too_late(const struct search *search, const struct node *node,
                            const struct lin_item *item, uint64_t revision)
@@ -514,9 +537,12 @@ static void ascend(struct search *search)
 }
 
 /*
- * At the deepest dead end so far, chooses a write that a retry of the search should place later.
- * The candidates are the writes without a response that were already placed. Chooses the latest
- * candidate that would let the search continue if it were moved here.
+ * Called when the search reaches a dead end. If it is the deepest one so far, chooses a write that
+ * a retry of the search should put later in the order.
+ *
+ * The candidates are the writes that got no response and are already in the order. The function
+ * chooses the latest candidate that would let the search continue if that write were moved to the
+ * current position.
  */
 static void note_dead_end(struct search *search)
 {
@@ -650,9 +676,9 @@ int lin_search(const struct lin_operation *operations, size_t count,
         rc = search_once(stricter, count, limits, &retried, steps, &postponement);
     }
     /*
-     * Use the retry's result only if it found a linearization. The retry ran with an extra
-     * constraint, the postponed write. A linearization is valid without that constraint too, but a
-     * violation might be caused by the constraint alone.
+     * Use the retry's result only if it found a linearization. The retry added a constraint: it
+     * moved the invocation of a write to a later time. A linearization is also valid without that
+     * constraint, but a violation might be caused by the constraint alone.
      */
     if (rc == MS_OK && retried == LIN_OK) {
         *result = LIN_OK;

@@ -28,18 +28,22 @@
  */
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */
-    1, 5, /* A delayed append truncated acknowledged entries. */
-    26,   /* A leader served reads without a heartbeat round. */
-    77,   /* A node voted for a candidate whose log ended in an older term. */
-    111,  /* A follower voted for another node during a leader lease. */
-    140,  /* A response from a removed member was credited to a new member with the same ID. */
-    143,  /* A node installed an older snapshot. */
+    1,
+    5,   /* A delayed append truncated acknowledged entries. */
+    26,  /* A leader served reads without confirming its leadership by heartbeats. */
+    77,  /* A node voted for a candidate whose last log entry had an older term than its own. */
+    111, /* Bug: a follower voted for another node during a leader lease. */
+    140, /* A response from a removed member was credited to a new member with the same ID. */
+    143, /* A node installed an older snapshot. */
     /*
-     * Entries that replaced earlier entries were treated as durable when only the earlier entries
+     * A node overwrote log entries, and treated the new entries as durable when only the old ones
      * had been written.
      */
-    416, 1326, /* An old heartbeat response confirmed a later read. */
-    1000156,   /* A non-voting leader served reads while another node was the leader. */
+    /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
+    416,
+    1326,
+    /* A leader that was not a voter kept serving reads while another node was the leader. */
+    1000156,
 };
 
 struct arguments {

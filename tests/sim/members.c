@@ -204,12 +204,12 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if `member` can safely be replaced by a machine with an empty disk. `node` has just
- * applied the change that adds `member` again.
+ * Returns true if `member` can safely be replaced by a machine with an empty disk. `member` was
+ * removed earlier, and `node` has just applied the change that adds it back.
  *
  * The replacement is safe if no node relies on the old machine's votes or entries. Two conditions
- * ensure that. The old machine's term must not exceed the term of `node`. No third node may have
- * `member` in its configuration.
+ * ensure that. First, the old machine's term must not exceed the term of `node`. Second, no third
+ * node may have `member` in its configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -273,7 +273,7 @@ void members_change(struct sim *sim)
         transfer(sim, node);
     } else if (sim_chance(sim, 60) && !sim->profile.lease && !sim->profile.core_lease) {
         REPORT(node->id, "forgets its leader", "", "");
-        /* The simulation does not need the transfer to succeed, so ignore errors. */
+        /* The simulation does not need this call to succeed, so ignore errors. */
         (void)MEMORY_TRY(node, raft_forget_leader(node->raft));
         node_refresh_status(sim, node);
         node_touch(sim, node);

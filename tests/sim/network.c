@@ -51,8 +51,8 @@ void network_send(struct sim *sim, struct sim_node *from, const struct raft_mess
     uint64_t delay_us;
 
     /*
-     * check_response_durable() ignores forwarded requests, whose sender field still names the
-     * original sender.
+     * This check applies only to messages that the node itself created. A forwarded request still
+     * names its original sender, so the check skips it.
      */
     check_response_durable(sim, from, message);
     if (to == NULL) {

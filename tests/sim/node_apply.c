@@ -135,9 +135,10 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * This membership change has no pending configuration write. Either the change was invalid,
-         * or a received snapshot already includes it. An invalid change can be applied now. A
-         * change in a snapshot must wait until the snapshot is durable.
+         * This membership change has no pending configuration write, for one of two reasons. If its
+         * index is above snapshot_seen, the change was invalid and can be applied now. Otherwise a
+         * received snapshot already includes the change, which must wait until that snapshot is
+         * durable.
          */
         return entry->index > node->snapshot_seen;
     }
@@ -167,7 +168,10 @@ static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item
             return false;
         }
         if (entry->index > node->machine.applied) {
-            /* Skip entries already applied through a snapshot or by the previous raftd. */
+            /*
+             * Apply only new entries. A snapshot or the previous raftd has already covered the
+             * entries up to the applied index.
+             */
             apply_one(sim, node, entry);
             budget--;
         }
@@ -209,8 +213,8 @@ void node_apply_leftovers(struct sim *sim, struct sim_node *node)
     uint64_t budget = sim_below(sim, 6);
 
     /*
-     * After raftd crashes, storaged can still apply the entries that it has received. Stop at the
-     * next membership change, because raftd had not sent that entry yet.
+     * After raftd crashes, storaged can still apply the entries that it has received. Those entries
+     * end before the next membership change, which raftd had not sent yet, so stop there.
      */
     while (node->storage_up && item != NULL && item->done < item->message.entries.count &&
            budget > 0) {

@@ -19,8 +19,8 @@ static int initial_state(void *ctx, struct raft_hard_state *hard, struct raft_co
 
     *hard = node->initial_hard;
     /*
-     * Use the configuration as of the applied index. Configuration changes after that index will be
-     * applied again.
+     * Return the configuration as of the applied index, because the node will apply all later
+     * configuration changes again.
      */
     *conf = node->machine.conf;
     return MS_OK;
@@ -80,8 +80,9 @@ static int stored_snapshot(void *ctx, struct raft_snapshot **out)
     }
     if (check_conf_digest(&node->disk.snapshot.conf) != check_conf_digest(&node->machine.conf)) {
         /*
-         * The configuration has changed since the snapshot was taken, so request a newer snapshot.
-         * A recipient rejects a snapshot whose configuration does not include that recipient.
+         * Request a newer snapshot, because the configuration has changed since this one was taken.
+         * The old configuration might not include the recipient, which would then reject the
+         * snapshot.
          */
         node_want_snapshot(node->sim, node);
         return MS_EAGAIN;
@@ -125,8 +126,8 @@ void node_write_more(struct sim *sim, struct sim_node *node)
         waiting++;
     }
     /*
-     * Keep the queue of log records short and occasionally use tiny records, so that a crash can
-     * interrupt a write at any point.
+     * Queue only a few log records at a time, and sometimes make the records tiny. This lets a
+     * simulated crash interrupt a write at any point.
      */
     if (node->raft != NULL && waiting < 16) {
         waiting += journal_send(&node->journal, &node->records, 16 - waiting,
@@ -227,8 +228,9 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * Call publish() after route(). publish() must know which entries the log writes will replace,
-     * and route() queues those writes. No message has been delivered yet at this point.
+     * publish() must come after route(), because it must know which entries the log writes will
+     * replace, and route() queues those writes. route() has not delivered any message yet, so
+     * publish() still runs before any delivery.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {
@@ -266,7 +268,9 @@ void node_work(struct sim *sim, struct sim_node *node)
             report_fail("endless-ready", "node %lu never runs out of work", node->id);
         }
         do_ready(sim, node);
-        /* Some log writes need no disk I/O, so they can complete immediately. */
+        /*
+         * Start the queued log writes. Some of them need no disk I/O and can complete immediately.
+         */
         node_write_more(sim, node);
         complete_writes(sim, node);
     }

@@ -52,9 +52,9 @@ static void draw_world(struct sim *sim)
 }
 
 /*
- * Configures a run that uses RAFT_READ_LEASE. That mode is unsafe under faults, because a
- * partitioned leader keeps serving reads until its next quorum check. The run therefore has no
- * faults. Only leadership transfers and member removals change the leader.
+ * Configures a run that uses RAFT_READ_LEASE and injects no faults. Faults would make that read
+ * mode unsafe, because a partitioned leader keeps serving reads until its next quorum check. In
+ * such a run, the leader changes only through leadership transfers and member removals.
  */
 static void draw_core_lease(struct sim *sim)
 {
@@ -73,8 +73,8 @@ static void draw_core_lease(struct sim *sim)
 }
 
 /*
- * Randomly chooses the Raft core options that production changes from their defaults. Uses a
- * separate random generator, so that a seed's other random choices are not affected.
+ * Chooses random values for the Raft core options that have non-default values in production. Uses
+ * a separate random generator, so that a seed's other random choices are not affected.
  */
 static void draw_options(struct sim *sim)
 {

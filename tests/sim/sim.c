@@ -295,7 +295,8 @@ static void probe(struct sim *sim, struct sim_node *node)
                                       .ack = sim->probe_seq,
                                       .kind = LIN_PUT,
                                       /*
-                                       * The precondition never holds, so the probe changes no key.
+                                       * This precondition never holds, so the command changes no
+                                       * key.
                                        */
                                       .condition = LIN_IF_REVISION};
     struct raft_entry entry = {.data = &command, .len_bytes = sizeof(command)};

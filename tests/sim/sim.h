@@ -108,7 +108,10 @@ struct sim_node {
      * this node id.
      */
     raft_term forgotten_term;
-    /* Log index of the membership change that added the current machine with this node id. */
+    /*
+     * Log index of the membership change that added this node. If the node was replaced under the
+     * same id, this is the change that added the replacement.
+     */
     raft_index member_since;
 
     /* State of raftd, which is lost when raftd crashes. */
@@ -165,7 +168,10 @@ struct sim_node {
     /* Both raftd and storaged are paused until this time. */
     uint64_t paused_until;
 
-    /* State of storaged. The state machine survives a storaged crash, but not a power failure. */
+    /*
+     * The following fields describe the simulated storaged. Its state machine survives a storaged
+     * crash, but not a power failure.
+     */
     bool storage_up;
     uint64_t storage_generation;
     /* Log records that storaged has received and that are not yet durable. */
@@ -444,9 +450,9 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the first node applies the membership change at `index`. If the change removed a
- * member, sometimes schedules adding it again. If the change added a member, sometimes replaces
- * that member's machine with a new one.
+ * Called when the membership change at `index` is applied for the first time on any node. If the
+ * change removed a member, sometimes schedules adding it again. If the change added a member,
+ * sometimes replaces that member's machine with a new one.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);

@@ -35,8 +35,8 @@ struct cluster_node {
     bool is_initial_member;
     bool cut; /* True if the node is disconnected from all peers. */
     /*
-     * True if the node cannot reach the other nodes that have this flag. It can still reach the
-     * nodes that do not have the flag.
+     * Nodes that have this flag cannot reach each other. They can still reach the nodes that do not
+     * have it.
      */
     bool isolated;
 };

@@ -67,8 +67,8 @@ static void print_log_tail(const struct node *node)
 
 /*
  * Main function of the reaper, a process that removes the node's directories when the test closes
- * its end of the pipe. The cleanup needs a separate process, because the test might have entered
- * its own mount namespace.
+ * its end of the pipe. The test cannot always remove them itself, because it might have entered its
+ * own mount namespace.
  *
  * A test that finishes normally first writes one byte to the pipe. Without that byte, the reaper
  * assumes that the test died and prints the node's log output.

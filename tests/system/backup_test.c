@@ -118,7 +118,8 @@ static long read_number(const char *url, const char *path)
 
 /*
  * Asserts that a restored node has every write that was acknowledged before the backup. Also
- * asserts that the two test keys are consistent with each other, as described at struct pairs.
+ * asserts that the two test keys come from one consistent state: the first key's value must equal
+ * the second key's value or exceed it by one.
  */
 static void expect_pairs(const char *url, long acked_before, long acked_after)
 {
@@ -295,9 +296,10 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
 }
 
 /*
- * A restore normally derives its revision from the clock, and warns if the backup's revision is
- * already higher. The first round uses --min-revision to push the revision beyond the clock. In the
- * second round, a restore without that option must therefore warn.
+ * A restore normally derives the new revision from the clock. It warns if the backup's revision is
+ * already higher than that. This test backs up and restores twice. The first round uses
+ * --min-revision to raise the revision above the clock-based value. In the second round, a restore
+ * without that option must therefore warn.
  */
 Test(backup, a_restore_stays_above_the_minimum_revision)
 {
@@ -492,7 +494,7 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 
         /*
          * Write new data, so that the backup needs a new snapshot. In some rounds, also suspend
-         * storaged, so that it cannot write the snapshot before it is killed.
+         * storaged, so that storaged is killed before it can write the snapshot.
          */
         put_numbers(1 + round);
         if (stopped) {

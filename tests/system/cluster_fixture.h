@@ -117,8 +117,8 @@ static inline void wait_all_serve(void)
 }
 
 /*
- * Starts a background client that reads from one node the keys that are being written through
- * another node. The client detects stale reads from a deposed leader.
+ * Starts a background client that detects stale reads from a deposed leader. The client reads from
+ * node `at`, while a writer changes the same keys through another node.
  */
 static inline void start_reader(struct traffic *reader, size_t at)
 {

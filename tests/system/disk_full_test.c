@@ -609,8 +609,8 @@ static int fill_with_small_keys(void)
 
 /*
  * Deleting many keys temporarily needs more space than the keys occupy. Here neither memory nor the
- * disk has that much, so the delete waits. When the disk grows, the state moves to disk and the
- * delete is applied.
+ * disk has that much, so the delete waits. The test then enlarges the disk. The node must move its
+ * state to the disk and apply the delete.
  */
 Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_to_disk)
 {
@@ -624,7 +624,9 @@ Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_
     }
     cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=26m"), 0);
     node_start(&node, "--memory-limit", "8M", "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
-    /* Write enough keys that storaged pauses during the delete. The pause must not hide the error.
+    /*
+     * Write so many keys that storaged applies the delete in several steps, with pauses between
+     * them. Pausing must not hide the out-of-space error.
      */
     cr_assert_gt(fill_with_small_keys(), 20000);
     fd = http_raw_connect(node.port);

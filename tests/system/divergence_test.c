@@ -25,7 +25,9 @@ CLUSTER_SUITE(divergence);
 #define LIST_ALARMS  "{\"action\":\"GET\"}"
 
 enum {
-    /* LMDB stores a value of this size in separate pages. Later writes do not copy those pages. */
+    /*
+     * Large enough that LMDB stores the value in pages of its own, which later writes do not copy.
+     */
     VALUE_BYTES = 8192,
     /* Memory mappings above this size are a sanitizer's shadow memory. */
     MAPPING_BYTES_MAX = 256 << 20,
@@ -92,9 +94,9 @@ static bool lists_alarm(size_t at, bool wanted)
 }
 
 /*
- * Waits until every member has passed a state check, which compares the members' state hashes. A
- * member whose state came from a snapshot counts toward a majority only after it has passed one.
- * Afterward, any two members can outvote the third.
+ * Waits until every member has passed a state check, which compares the members' state hashes.
+ * Afterward, any two members can outvote the third. The wait is needed because a member whose state
+ * came from a snapshot does not count toward a majority until it has passed a check.
  */
 static void wait_confirmed(void)
 {
@@ -219,7 +221,10 @@ static void finish(void)
     cluster_end();
 }
 
-/* Starts three voters without writers, and prepares node_count nodes. */
+/*
+ * Prepares node_count nodes, and starts the first three as voters. No background clients are
+ * started.
+ */
 static void begin_idle(size_t node_count, const char *const *arguments)
 {
     cluster_init(&cluster, NODES, node_count, arguments);
@@ -362,8 +367,9 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
 }
 
 /*
- * The test creates an empty quarantine file. A quarantined member leaves such a file if it crashes
- * before its state hash is committed.
+ * Simulates a diverged member that crashed before its state hash was committed. Such a member
+ * leaves behind an empty quarantine file (the file that marks its state as diverged), so the test
+ * creates one.
  */
 Test(divergence, member_that_restarts_in_quarantine_raises_its_alarm)
 {
@@ -400,7 +406,10 @@ Test(divergence, learner_is_repaired)
     finish_idle();
 }
 
-/* All three members disagree, and one of them then falls behind the leader's log. */
+/*
+ * The three members have three different states. One of them then falls so far behind that it needs
+ * a snapshot from the leader.
+ */
 Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
 {
     static const char *const short_log[] = {"--state-check-interval",
@@ -449,7 +458,10 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
     finish_idle();
 }
 
-/* Starts a stopped member with a corrupt first block in each SST file that holds keys. */
+/*
+ * Corrupts the first block of each SST file that holds keys on a stopped member, and then starts
+ * the member.
+ */
 static void start_with_corrupt_sst(size_t at)
 {
     /* The property "rocksdb.column.family.name", followed by its value. */
@@ -489,7 +501,7 @@ static void assert_corruption_repaired(size_t at)
     cr_assert_not(files_exist(path));
 }
 
-/* Returns the number of times that a worker has died according to a member's log. */
+/* Returns the number of worker deaths that a member's log reports. */
 static size_t restarts(size_t at)
 {
     char *log = node_log(node_at(at));
@@ -511,8 +523,9 @@ Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
     assert_corruption_repaired(0);
 
     /*
-     * The repair flushed the value to an SST file, which will be corrupted next. Write the value
-     * again. Replaying these writes makes the next startup read that file and find the corruption.
+     * Write the value again, so that the next startup has writes to replay. The repair flushed the
+     * earlier value to an SST file, which the test corrupts next. Replaying the writes reads that
+     * file, so the startup finds the corruption.
      */
     put_value();
     put_value();
@@ -540,7 +553,10 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
     finish();
 }
 
-/* The snapshot can be loaded, but no state that is built from it can apply the revocation. */
+/*
+ * A lease id is corrupted and then saved in a snapshot. The snapshot can still be loaded, but
+ * revoking the lease fails in every state that is built from it.
+ */
 Test(divergence, corruption_in_a_snapshot_is_repaired_when_an_apply_finds_it)
 {
     /* In little-endian order, the bytes of this lease id spell "leaseid!". */

@@ -112,8 +112,8 @@ static void read_large_values(void)
 }
 
 /*
- * Returns a range request whose start key is the longest allowed key, made of tildes, followed by a
- * zero byte. "~~~" is "fn5+" in base64.
+ * Returns a range request. Its start key is the longest allowed key plus one zero byte. That
+ * longest key consists of tildes, and "~~~" is "fn5+" in base64.
  */
 static const char *range_after_longest_key(void)
 {
@@ -280,8 +280,8 @@ Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"1\"");
     /*
-     * Use this write as a barrier. Once it completes, all deletions of waiters' keys that the new
-     * apid has proposed are applied.
+     * The new apid may have proposed deleting the keys of lock waiters. Make one more write. Once
+     * that write completes, all of those earlier proposals have been applied.
      */
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":4}"), 200);
     ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);

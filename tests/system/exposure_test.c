@@ -27,7 +27,7 @@ Test(exposure, other_web_pages_can_neither_read_nor_write_by_default)
     cr_assert_null(http_header(&response, "access-control-allow-origin"));
     ASSERT_STATUS(send_with("POST", "/v3/kv/deleterange", DELETE_ALL, "Origin: null"), 403);
     ASSERT_STATUS(send_with("POST", "/2", "http://127.0.0.1:1", "Origin: http://127.0.0.1"), 403);
-    /* A page loads the key with a script element. */
+    /* A web page on another site tries to load the key through a <script> element. */
     ASSERT_STATUS(get_with("/secret", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: no-cors"),
                   403);
     /* A user follows a link to the console. */

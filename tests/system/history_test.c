@@ -113,9 +113,10 @@ static void wait_compacted(size_t at, uint64_t revision)
 }
 
 /*
- * Waits until the leader has the follower's report of the revisions that its clients still need.
- * Pauses until the report is sent, and then writes through the follower. The write uses the same
- * peer connection as the report, so its success proves that the report arrived.
+ * Waits until the follower has told the leader which revisions the follower's clients still need.
+ * This function first sleeps until that report has been sent, and then writes a key through the
+ * follower. The write travels on the same peer connection as the report, so its success proves that
+ * the report arrived.
  */
 static void wait_reported(size_t follower)
 {

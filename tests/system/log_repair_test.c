@@ -1,8 +1,8 @@
 /*
- * Tests a node that discards the corrupt start of its Raft log (see storaged/README.md), and
- * interrupts the node at each step. The node first saves its state, and then records in the log
- * that it did so. After an interruption, the node must recover if that record was written.
- * Otherwise it must fail to start and must not destroy any data.
+ * Interrupts a node at each step of discarding the corrupt start of its Raft log (see
+ * storaged/README.md). The node first saves its state. It then writes a log record which says that
+ * the state is saved. If the interruption comes after that record, the node must recover. Otherwise
+ * the node must fail to start and must not destroy any data.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -80,8 +80,8 @@ static const char *key_of(int number)
 }
 
 /*
- * Corrupts the entries in the middle of the Raft log. Term lookups use a binary search, so they
- * read these entries first. Calling this function again undoes the corruption.
+ * Corrupts the entries in the middle of the Raft log, which are the first entries that the binary
+ * search of a term lookup reads. Calling this function again undoes the corruption.
  */
 static void flip_bits(void)
 {

@@ -332,7 +332,10 @@ static inline void finish(unsigned first, ...)
     }
     va_end(arguments);
     for (unsigned i = 1; i <= PEERS; i++) {
-        /* Mark every node as passed, including nodes that never ran or have already exited. */
+        /*
+         * Record in every node that the test has passed, including nodes that never ran or have
+         * already exited.
+         */
         peers[i].node.passed = true;
     }
 }

@@ -79,8 +79,8 @@ Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 }
 
 /*
- * A checkpoint written at shutdown must be used only by the next startup. A later startup would
- * lose the writes made after the checkpoint.
+ * A checkpoint written at shutdown must be used only by the next startup. If a later startup used
+ * it again, the writes made after the checkpoint would be lost.
  */
 Test(recovery_by_default, a_start_after_a_stop_replays_nothing)
 {
@@ -570,7 +570,8 @@ Test(recovery, interrupted_replay_resumes_at_the_next_start)
     held = cut_power_and_hold_storaged();
     node_spawn(&node, &(struct node_launch){0});
     while (fcntl(held, F_GETLEASE) != F_UNLCK) {
-        (void)usleep(5000); /* Poll until storaged blocks while opening the leased file. */
+        /* Poll until storaged blocks on the file that the test holds with fcntl(). */
+        (void)usleep(5000);
     }
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     while (strcmp(admin_worker(&node, "storaged").state, "stopping") != 0) {

@@ -208,7 +208,8 @@ Test(restore, a_restore_that_is_killed_leaves_no_data_dir)
         status = wait_for(pid);
         if (files_exist(node_dir)) {
             /*
-             * The restore finished, although it might have been killed before it reported success.
+             * The node directory exists, so the restore finished its work. The process might still
+             * have been killed before it could report success.
              */
             cr_assert_neq(status, 1, "the restore failed but created the node directory");
             cr_assert_eq(RUN(node_ctl(), "check", data_dir), 0, "%s", out);

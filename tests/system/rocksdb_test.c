@@ -321,7 +321,10 @@ Test(rocksdb, values_of_any_size_that_is_allowed_are_read)
     ASSERT_STATUS(http_get(client, "/big/?prefix=true", &response), 200);
     cr_assert_gt(response.body_bytes, sizeof(big) / 3 * 4);
     node_finish(&node);
-    /* A lower --max-request-bytes limits requests but not the size of values that can be read. */
+    /*
+     * Lowering --max-request-bytes limits new requests, but larger values that are already stored
+     * stay readable.
+     */
     node_start(&node, "--rocksdb", "--max-request-bytes", "1000", NULL);
     reconnect();
     ASSERT_STATUS(http_get(client, "/big/1", &response), 200);

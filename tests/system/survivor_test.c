@@ -137,9 +137,9 @@ static int put_if(const char *value, uint64_t revision)
 }
 
 /*
- * A restore replays the log, and each conditional write must have the same outcome as before. Each
- * round restores the data of the previous round. Later rounds therefore also replay the revision
- * jump that the previous restore added to the log.
+ * When a restore replays the log, each conditional write must have the same outcome as it
+ * originally had. Each round of the test restores the data of the previous round. A restore makes
+ * the revision jump forward, so later rounds also test replaying a log that contains such a jump.
  */
 Test(survivor, replayed_conditional_writes_keep_their_outcome)
 {
@@ -318,7 +318,10 @@ static void kill_restore_at(const struct stage *stage)
     halt_fini(&halt);
 }
 
-/* Each restore starts with the files that the previous restore left behind when it was killed. */
+/*
+ * Kills a restore several times. Each new attempt starts with the files that the killed attempt
+ * left behind.
+ */
 Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
 {
     static const struct stage stages[] = {

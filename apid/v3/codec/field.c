@@ -23,7 +23,7 @@ void *v3_field_set(const struct v3_field *field, void *message)
         uint32_t *which = (uint32_t *)((uint8_t *)message + field->which_offset);
 
         /*
-         * A different case of the oneof is being selected, so clear the pointer to the nested
+         * If the oneof switches to a case that is a nested message, clear the pointer to that
          * message. The cases share one union, so the pointer might still hold bytes of the previous
          * case.
          */

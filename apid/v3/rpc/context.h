@@ -42,7 +42,10 @@ struct v3 {
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
     struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */
     struct ms_queue streams;    /* All long-lived calls; see streams.h. */
-    /* The outage, if any, as of the last check of the long-lived calls. */
+    /*
+     * Why this member could not serve current data, if at all, when the long-lived calls were last
+     * checked.
+     */
     enum ms_outage outage;
     bool has_leader;           /* Whether there was a leader at the last check. */
     struct ms_instant poll_at; /* Time of the next check for leader changes and deadlines. */
@@ -72,7 +75,8 @@ struct v3 {
     struct ms_queue abandoned_tickets;
     size_t abandoned_count;
     /*
-     * Time of the next attempt to delete the keys that ended Lock and Campaign calls left behind.
+     * Time of the next attempt to delete leftover keys. These keys belong to Lock and Campaign
+     * calls that have ended.
      */
     struct ms_instant withdraw_at;
     struct ticket_table *ticket_table; /* NULL until tickets_open_table() is called. */

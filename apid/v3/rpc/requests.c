@@ -182,8 +182,8 @@ static bool process_next_request(struct rpc *rpc)
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
         /*
-         * No JSON requests remain. The end of the body counts as an empty request only if the body
-         * contained no request at all.
+         * The JSON body is used up, so there is no further request. Only a body that was empty from
+         * the start counts as one empty request.
          */
         return false;
     }
@@ -286,8 +286,8 @@ void requests_resume(struct v3 *v3)
 
 /*
  * Returns the total size of the complete gRPC messages at the front of `body`. If a message's
- * prefix announces a size above the limit, returns len_bytes. The message is then processed and
- * rejected without waiting for the rest of it.
+ * prefix announces a size above the limit, returns len_bytes, as if the message were complete. The
+ * caller then rejects that message without waiting for the rest of it.
  */
 static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {

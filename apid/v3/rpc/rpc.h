@@ -51,7 +51,10 @@ struct rpc {
      * The following callbacks are optional. on_request_end applies to any RPC, and the others apply
      * only to long-lived RPCs.
      */
-    /* Called when the cluster gains or loses its leader, and when an outage begins or ends. */
+    /*
+     * Called when the cluster gains or loses its leader. Also called when this member becomes
+     * unable, or able again, to serve current data (an outage begins or ends).
+     */
     void (*on_health_change)(struct rpc *rpc);
     /* Called when all output has been sent and no store call is pending. */
     void (*on_sent)(struct rpc *rpc);
@@ -69,8 +72,8 @@ struct rpc {
     struct ms_instant started;
     uint64_t timeout_ms;
     /*
-     * Deadline for range scans: the client's deadline, if that is later than the node's request
-     * timeout allows. Otherwise 0.
+     * Deadline for range scans. It is the client's deadline if the client is willing to wait longer
+     * than the node's request timeout. Otherwise it is 0.
      */
     struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
@@ -93,11 +96,12 @@ struct rpc {
     struct ms_queue_node decompress_wait;
     /* Node in v3->yielded, the queue of RPCs that were paused so that other RPCs can run. */
     struct ms_queue_node yielded;
-    bool is_last;             /* The client has finished sending requests. */
-    bool has_processed;       /* At least one request has been processed. */
-    bool has_sent;            /* Part of the response has been sent. */
-    bool is_busy;             /* A request is in progress. */
-    bool has_client_deadline; /* The client's timeout is shorter than the node's request timeout. */
+    bool is_last;       /* The client has finished sending requests. */
+    bool has_processed; /* At least one request has been processed. */
+    bool has_sent;      /* Part of the response has been sent. */
+    bool is_busy;       /* A request is in progress. */
+    /* True if the client's timeout is shorter than the node's request timeout. */
+    bool has_client_deadline;
     /*
      * True if a long-lived call was started with the metadata `hasleader: true`; see
      * rpc_requires_leader().
@@ -216,8 +220,8 @@ struct rpc_frame {
 };
 
 /*
- * Returns the struct rpc_frame of the rpc_process_requests() invocation that is processing this
- * RPC, or NULL if there is none.
+ * If a call to rpc_process_requests() is currently processing this RPC, returns that call's struct
+ * rpc_frame. Otherwise returns NULL.
  */
 struct rpc_frame *rpc_frame_of(const struct rpc *rpc);
 

@@ -15,7 +15,8 @@
 #define KEEPALIVE_INTERVAL_MS 15000
 
 /*
- * Returns true if the outage would make the RPC deliver stale data or wait without making progress.
+ * Returns true if the RPC would deliver stale data or wait without making progress during `outage`.
+ * An outage is a state in which this member cannot serve current data.
  */
 static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
 {
@@ -25,7 +26,7 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
         /*
-         * End a watch only if the outage is a fault of this member. As in etcd, a watch stays open
+         * End a watch only if the outage affects this member alone. As in etcd, a watch stays open
          * while there is no leader, for example during a partition.
          */
         return ms_outage_is_local(outage);

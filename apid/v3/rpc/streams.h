@@ -1,8 +1,9 @@
 /*
  * Tracks long-lived calls: streams, and calls that wait for a lock or an election.
  *
- * Such a call is in v3->streams for its entire lifetime. This module notifies it when the cluster
- * gains or loses a leader, and ends it at its deadline, in an outage, or when apid shuts down.
+ * Such a call is in v3->streams for its entire lifetime. This module notifies the call when the
+ * cluster gains or loses a leader. It ends the call when the deadline passes, when this member can
+ * no longer serve (an outage), or when apid shuts down.
  */
 #ifndef METASTORE_APID_V3_RPC_STREAMS_H
 #define METASTORE_APID_V3_RPC_STREAMS_H

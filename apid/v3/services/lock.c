@@ -14,11 +14,14 @@ struct candidate {
     struct wait_queue queue;
     /* The client's request. A Lock request is stored as a Campaign request without a value. */
     struct v3_campaign_request request;
-    /* The candidate's entry in the wait queue (ticket.h). NULL until the candidate has a lease. */
+    /* Manages this call's key in the wait queue (see ticket.h). NULL until the call has a lease. */
     struct ticket *ticket;
     /* The state of the candidate's key after the last ticket_write(). */
     struct ticket_position position;
-    /* The compare and the operation that make up the current read of the wait queue. */
+    /*
+     * The two parts of the transaction that reads the wait queue. The compare checks that this
+     * call's key is still queued. The operation finds the key just ahead of it.
+     */
     struct ms_compare is_queued;
     struct ms_op predecessor;
 };
@@ -88,8 +91,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
         /*
-         * The candidate's key was deleted, or another call overwrote it, so write the key again.
-         * That write fails if the lease no longer exists.
+         * This call's key in the lock's wait queue was deleted, or another call overwrote it, so
+         * write the key again. That write fails if the lease no longer exists.
          */
         ticket_write(candidate->ticket);
     } else if (!get_last_read_key(result->op, &predecessor)) {
@@ -102,8 +105,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Reads the key that precedes the candidate in the queue, provided that the candidate's key is
- * unchanged.
+ * Reads the key just ahead of this call's key in the lock's wait queue. The read runs only if this
+ * call's key is unchanged.
  */
 static void read_predecessor(struct rpc *rpc)
 {

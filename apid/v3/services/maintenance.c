@@ -202,9 +202,9 @@ static void add_to_hash(struct hashing *hashing, const struct ms_kv *kv)
 }
 
 /*
- * Returns the compact revision for a HashKV response, or -1 if the history was never compacted, as
- * in etcd. The result is capped at the hashed revision, because a compaction might have passed that
- * revision since the keys were read.
+ * Returns the compact revision for a HashKV response. As in etcd, the result is -1 if the history
+ * was never compacted. The result never exceeds the revision that was hashed, even if the history
+ * was compacted beyond that revision after the keys were read.
  */
 static int64_t compact_revision(const struct rpc *rpc)
 {

@@ -81,8 +81,8 @@ void v3_delete_operation(const struct v3_delete_range_request *request, struct m
 }
 
 /*
- * Returns the numeric operand of a comparison, or 0 if the client set a oneof case other than
- * `wanted`.
+ * Returns the number that a comparison compares against. The operand is a protobuf oneof, and the
+ * result is 0 if the client set a field of it other than `wanted`.
  */
 static uint64_t operand_of(const struct v3_compare *compare, enum v3_which wanted)
 {

@@ -27,13 +27,18 @@ struct ticket {
     bool must_withdraw;
     uint32_t slot;   /* The key's slot in the ticket table, or TICKET_NO_SLOT. */
     bool is_pending; /* True while `proposal` is pending in the store. */
-    /* Node in the v3->abandoned_tickets queue, which the ticket joins when its RPC ends. */
+    /*
+     * Node in the v3->abandoned_tickets queue. This struct joins that queue when its Lock or
+     * Campaign call ends.
+     */
     struct ms_queue_node abandoned;
     struct store_proposal proposal;
     struct ms_op txn;
     struct ms_compare compares[2];
     struct ms_op ops[3];
-    /* Storage for the ticket's key, the range end of the wait queue, and the key's value. */
+    /*
+     * Storage for the lock or election key, the range end of the wait queue, and the key's value.
+     */
     uint8_t data[];
 };
 
@@ -56,7 +61,8 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     ticket->rpc = rpc;
     ticket->options = *options;
     /*
-     * The ticket's key starts with the wait queue's prefix, so one copy of the prefix serves both.
+     * Copy the wait queue's key prefix only once. This call's key starts with the same prefix, so
+     * the key and the prefix can share the copy.
      */
     ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
     at = ticket->data + queue->key_bytes;
@@ -134,8 +140,9 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
 }
 
 /*
- * Proposes the deletion of the ticket's key, or frees the ticket if no deletion is needed. The
- * ticket's RPC must have ended, and the ticket must have no pending proposal.
+ * Proposes to delete the key that a Lock or Campaign call wrote and that `ticket` tracks. If no
+ * deletion is needed, frees the ticket instead. The call must have ended, and the ticket must have
+ * no pending proposal.
  */
 static void withdraw(struct ticket *ticket)
 {
@@ -174,8 +181,9 @@ void ticket_release(struct ticket *ticket)
 }
 
 /*
- * Creates a ticket for a key that a previous apid left in the ticket table. The ticket has no RPC,
- * and tickets_pump() deletes its key.
+ * Takes over a Lock or Campaign key that apid left in the ticket table before its restart. Creates
+ * a ticket, the object that manages such a key. No RPC owns the new ticket, so tickets_pump()
+ * deletes the key.
  */
 static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
 {
@@ -202,7 +210,8 @@ int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err)
 }
 
 /*
- * Calls `visit` for every ticket whose RPC has ended. The callback is allowed to free that ticket.
+ * Calls `visit` for every ticket whose Lock or Campaign call has ended. A ticket manages the key of
+ * one such call (ticket.h). The callback is allowed to free the ticket.
  */
 static void for_each_abandoned(struct v3 *v3, void (*visit)(struct ticket *ticket))
 {
@@ -260,7 +269,10 @@ void ticket_grant(struct ticket *ticket)
     *granted_revision(ticket) = ticket->position.mod_revision;
 }
 
-/* Decodes the result of ticket_write(). Returns false if the result is malformed. */
+/*
+ * Decodes the result of the transaction that ticket_write() proposed, which gives the key's
+ * position in the wait queue. Returns false if the result is malformed.
+ */
 static bool read_position(const struct ms_op_result *txn, struct ticket_position *out)
 {
     struct ms_result_list results = txn->list;
@@ -284,16 +296,16 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if this ticket's write overwrote a key that an earlier, ended call left to be
- * deleted. That deletion requires the key's old mod revision, so it will now fail. This ticket must
- * take over the deletion.
+ * Returns true if this call overwrote a key that is still waiting to be deleted on behalf of an
+ * earlier, ended call. That deletion is conditional on the key's old mod revision, so it will now
+ * fail. This call's ticket must therefore take over the deletion.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
         /*
-         * Equal create revisions mean the same key, because each ticket's write creates at most one
-         * key.
+         * Compare create revisions to tell whether both tickets have the same key. Each ticket's
+         * write creates at most one key, so two different keys cannot share a create revision.
          */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
@@ -323,8 +335,9 @@ static void on_written(void *ctx, const struct store_result *result)
         ticket->position = position;
         /*
          * Decide whether the key must be deleted if this call ends without the lock. A key that
-         * this call wrote normally must be deleted. However, keep a key that already existed and is
-         * first in the queue. The client might hold the lock with that key through an earlier call.
+         * this call wrote normally must be deleted. The exception is a key that already existed and
+         * is first in the queue, because the client might hold the lock with that key through an
+         * earlier call.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));

@@ -9,8 +9,8 @@
  * therefore the same key. Two rules keep a late deletion from releasing the retry's lock:
  *
  *   - A ticket deletes the key only if the key has not changed since the ticket wrote it.
- *   - A call rewrites the key before it takes the lock, so that older deletions fail. It skips
- *     the write only if this process has already granted the lock at the key's mod revision.
+ *   - A call rewrites the key before it takes the lock, so that older deletions fail. It skips the
+ * write only if this process has already granted the lock to the current version of the key.
  *
  * The keys to delete are also recorded in the ticket table (ticket_table.h), so that the next apid
  * deletes them if this process dies. A key's record is removed before the lock is granted.
@@ -27,7 +27,10 @@
 
 struct ticket;
 
-/* The state of a ticket's key after a write. */
+/*
+ * The state of the key that a Lock or Campaign call uses to wait for the lock, after the call has
+ * written that key.
+ */
 struct ticket_position {
     uint64_t create_revision;
     uint64_t mod_revision;
@@ -46,7 +49,8 @@ struct ticket_options {
 
 /*
  * Creates a ticket (a wait queue entry) for a Lock or Campaign call. `options` is copied. Returns
- * NULL if memory is exhausted or TICKETS_ABANDONED_MAX is reached.
+ * NULL if memory is exhausted, or if TICKETS_ABANDONED_MAX calls have ended and still have a key to
+ * delete.
  */
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
 
@@ -61,20 +65,21 @@ void ticket_write(struct ticket *ticket);
 
 /*
  * Records that the lock is being granted to the client, so that ticket_release() does not delete
- * the ticket's key. The key must be first in the wait queue.
+ * the client's lock key. That key must be first in the wait queue.
  */
 void ticket_grant(struct ticket *ticket);
 
 /*
- * Detaches the ticket from its RPC. Unless the lock was granted, the ticket's key is then deleted
- * from the store.
+ * Detaches the ticket from its Lock or Campaign call. Unless the call was granted the lock, the key
+ * that the call wrote is then deleted from the store.
  */
 void ticket_release(struct ticket *ticket);
 
 /*
- * Opens the ticket table in `fd`, and schedules the deletion of the lock keys that a previous apid
- * recorded there. The caller keeps ownership of `fd`. Call this function before the first request.
- * Returns the errors of ticket_table_open().
+ * Opens the ticket table in `fd`. This table lists the keys of Lock and Campaign calls that may
+ * have to be deleted. Schedules the deletion of the keys that a previous apid left in the table.
+ * The caller keeps ownership of `fd`. Call this function before the first request. Returns the
+ * errors of ticket_table_open().
  */
 int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 
@@ -85,8 +90,9 @@ int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 void tickets_pump(struct v3 *v3, struct ms_instant now);
 
 /*
- * Frees the tickets whose keys have not been deleted yet. Their records stay in the ticket table,
- * so that the next apid deletes those keys. Call this function only when apid exits.
+ * Frees the remaining tickets, which track the keys of Lock and Campaign calls until those keys are
+ * deleted. Their records stay in the ticket table, which outlives this process, so that the next
+ * apid can delete the keys. Call this function only when apid exits.
  */
 void tickets_fini(struct v3 *v3);
 

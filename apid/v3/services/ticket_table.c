@@ -104,8 +104,10 @@ int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticke
             ticket_table_remove(table, slot);
         } else if (visit(ctx, slot, &record) != MS_OK) {
             ticket_table_close(table);
-            return ms_err_set(err, MS_ENOMEM, 0,
-                              "cannot allocate the lock waiters of the previous apid");
+            return ms_err_set(
+                err, MS_ENOMEM, 0,
+                "cannot allocate memory for the lock waiters that apid recorded before its "
+                "restart");
         }
     }
     *out = table;

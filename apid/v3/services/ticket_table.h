@@ -1,6 +1,6 @@
 /*
- * Ticket table: the keys that apid must delete if their Lock or Campaign calls end without the
- * lock.
+ * Ticket table: the keys created by pending Lock and Campaign calls. If such a call ends without
+ * acquiring the lock, apid must delete its key.
  *
  * The table is in shared memory that survives a crash of apid. A crash ends all calls, so the next
  * apid deletes every key that it finds in the table (ticket.h).
@@ -26,8 +26,8 @@
 struct ticket_table;
 
 /*
- * A lock key, with the revisions and version that it had right after its Lock or Campaign call
- * wrote it.
+ * A lock key. The create revision, mod revision and version are those that the key had right after
+ * a Lock or Campaign call wrote it.
  */
 struct ticket_record {
     const uint8_t *key;
@@ -38,8 +38,8 @@ struct ticket_record {
 };
 
 /*
- * Callback that receives a record that a previous apid left in the table. The record's key is valid
- * only during the call. Returns MS_OK or MS_ENOMEM.
+ * Callback that receives one record that apid left in the table before its restart. The record's
+ * key is valid only during the call. Returns MS_OK or MS_ENOMEM.
  */
 typedef int ticket_table_visit(void *ctx, uint32_t slot, const struct ticket_record *record);
 
@@ -62,7 +62,10 @@ void ticket_table_close(struct ticket_table *table);
  */
 uint32_t ticket_table_add(struct ticket_table *table, const struct ticket_record *record);
 
-/* Removes the record in a slot. Once this function has returned, no later apid finds the record. */
+/*
+ * Removes the record in a slot. Once this function has returned, the record stays removed even if
+ * apid restarts.
+ */
 void ticket_table_remove(struct ticket_table *table, uint32_t slot);
 
 #endif

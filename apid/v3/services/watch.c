@@ -156,9 +156,10 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * Returns true for etcd's Go client, which is recognized by its client-api-version header. etcd
- * sends past events in one large message, and Go programs might rely on that, so this client gets
- * the same. Other clients get smaller messages, because they reject messages of several megabytes.
+ * Returns true if the client is etcd's Go client, which is recognized by its client-api-version
+ * header. That client gets past events in one large message, because etcd sends them that way and
+ * Go programs might rely on it. Other clients get smaller messages, because they reject messages of
+ * several megabytes.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {

@@ -1,8 +1,9 @@
 /*
  * The commands `metastorectl snapshot` and `metastorectl backup`.
  *
- * For a backup, the node passes a descriptor of a snapshot and metastorectl writes the file. The
- * file is therefore created with the user's permissions, relative to the user's working directory.
+ * For a backup, the node only hands metastorectl an open descriptor of a snapshot. metastorectl
+ * itself writes the backup file. The file is therefore created with the user's permissions,
+ * relative to the user's working directory.
  */
 #include <errno.h>
 #include <inttypes.h>

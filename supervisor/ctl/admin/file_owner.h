@@ -18,7 +18,8 @@
  * Parent directories that the restore created also get the new owner. The first present_bytes bytes
  * of `path` name the directory that already existed.
  *
- * Symbolic links are not followed, because another user could have placed one in that directory.
+ * Symbolic links are not followed, because another user could have placed one in the existing
+ * directory.
  */
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                    struct ms_err *err);

@@ -78,7 +78,10 @@ int child_start(struct child *child, const struct child_options *options, struct
         become_program(options, parent);
     }
     if (options->new_process_group) {
-        /* setpgid() fails only if the child has already set its own process group. */
+        /*
+         * Ignore the result. setpgid() fails only if the child has already set its own process
+         * group, and then nothing is left to do.
+         */
         (void)setpgid(pid, pid);
     }
     *child = (struct child){.pid = pid};

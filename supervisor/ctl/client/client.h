@@ -54,8 +54,8 @@ struct client {
      */
     bool endpoint_verified;
     /*
-     * True once any node has been reached. Until then, client_call() does not retry after it has
-     * tried each endpoint once.
+     * True once any node has been reached. While this is false, client_call() tries each endpoint
+     * once and then gives up.
      */
     bool has_reached_node;
     char *authorization; /* The Authorization header, set after a login. */

@@ -15,8 +15,8 @@ struct client_lease {
     /* Time to renew the lease, when a quarter of the TTL has elapsed. */
     struct ms_instant renew_at;
     /*
-     * Time to give up on the lease, when three quarters of the TTL have elapsed. The last quarter
-     * is left for stopping the work that depends on the lease.
+     * Time at which the client treats the lease as lost. This is when three quarters of the TTL
+     * have elapsed. The last quarter is left for stopping the work that depends on the lease.
      */
     struct ms_instant give_up_at;
     struct ms_instant expires_at;

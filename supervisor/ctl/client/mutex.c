@@ -108,8 +108,9 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
         return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for the lock");
     }
     /*
-     * The holder of the mutex must report a failure before its lease expires, so its requests end
-     * at give_up_at. A client that is still waiting for the mutex can use the full request timeout.
+     * If this client holds the mutex, it must report a failure before its lease expires. Its
+     * requests therefore end at lease.give_up_at, some time before the expiry. A client that is
+     * still waiting for the mutex can use the full request timeout.
      */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);

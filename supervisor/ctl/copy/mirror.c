@@ -30,10 +30,7 @@
  */
 #define QUIET_MS 200
 
-/*
- * The command gives up after this many consecutive attempts to copy the source store have been
- * interrupted.
- */
+/* If copying the source store is interrupted this many times in a row, the command gives up. */
 #define COPIES_MAX 5
 
 #define DIFFERENCES_NAMED_MAX 10
@@ -240,8 +237,9 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
  * if no source key is newer than mirror->revision. All deletes have then been copied if both stores
  * have the same number of keys.
  *
- * An idle watch would prove nothing, because the watch might be lagging. Comparing store revisions
- * would not work either, because writes outside the copied prefix also raise the source's revision.
+ * Two simpler checks would not work. The watch on the source store might deliver no events only
+ * because it is lagging. Comparing the revisions of the two stores fails, because writes outside
+ * the copied prefix also raise the source's revision.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -341,7 +339,7 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     }
     if (rc == MS_OK) {
         (void)ctl_signals_read(mirror->signal_fd);
-        /* A second stop signal aborts the final comparison of the two stores. */
+        /* The two stores are compared next. Let a second stop signal abort that comparison. */
         mirror->source.interrupt_fd = mirror->signal_fd;
     }
     client_watcher_fini(&watcher);

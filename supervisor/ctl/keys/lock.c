@@ -52,8 +52,8 @@ static int acquire(struct command_context *ctx, struct client_mutex *mutex, stru
 }
 
 /*
- * Keeps the lock until a signal arrives or the time `until` is reached. On MS_OK, *number is the
- * signal number, or 0 if no signal arrived.
+ * Waits while holding the lock, until a signal arrives or the time `until` is reached. On MS_OK,
+ * *number is the signal number, or 0 if no signal arrived.
  */
 static int hold_until(struct client_mutex *mutex, struct ms_instant until, int *number,
                       struct ms_err *err)

@@ -24,8 +24,8 @@ struct keyword {
     const char *token;
     const char *name;
     /*
-     * For a keyword that names a compared property, such as value or version, this is the name of
-     * the JSON member that holds the operand.
+     * Name of the JSON member that holds the operand of a comparison. Set only if the keyword names
+     * the property to compare, such as value or version.
      */
     const char *operand;
     /* True if the keyword names an operation that applies to a key prefix. */

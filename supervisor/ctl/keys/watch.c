@@ -86,9 +86,9 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 
 /*
  * State of the `history` command. The command gets a key's changes, including deletions, from a
- * watch that starts at the oldest available revision. The watch misses the oldest remaining version
- * of the key if that version was written before the compact revision. A separate read fetches that
- * version.
+ * watch that starts at the oldest available revision. The key's oldest remaining version may have
+ * been written before the compact revision. The watch does not report such a version, so a separate
+ * read fetches it.
  */
 struct history {
     struct command_context *ctx;

@@ -1,7 +1,7 @@
 /*
- * Tests the conditions under which the leader raises the cluster version. Also tests entries that
- * the members do not understand: the leader must not add them to the log, and a member must not
- * skip them.
+ * Tests the conditions under which the leader raises the cluster version. Also tests what happens
+ * to a log entry that the members do not understand. The leader must not add such an entry to the
+ * log, and a member must not skip one.
  */
 #include "raftd/cluster_version.h"
 

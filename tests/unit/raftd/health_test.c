@@ -130,7 +130,7 @@ Test(health, leader_with_lower_commit_index_is_not_followed)
     events->message(events->ctx, &heartbeat);
     /* In this first pass over its pending work, the node detects the new leader. */
     world_run_ok(cluster->worlds[2]);
-    /* In this second pass, the node sends its own ReadIndex request. */
+    /* Run the node a second time, so that it sends its own ReadIndex request. */
     world_run_ok(cluster->worlds[2]);
     response.type = RAFT_MSG_READ_INDEX_RESP;
     response.index = status.commit - 1;

@@ -227,9 +227,8 @@ static void drain_api(struct world *world)
 }
 
 /*
- * A restarted node must ask the leader for the index that it has to catch up to. Its own commit
- * index does not show how far behind it is, because that index cannot exceed the end of its own
- * log.
+ * After a restart, a node must ask the leader how far it has to catch up. The node cannot tell this
+ * from its own commit index, because that index never exceeds the end of the node's own log.
  */
 Test(node_cluster, restarted_node_learns_catch_up_index)
 {
@@ -368,8 +367,8 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 }
 
 /*
- * raftd normally stops reading requests from apid while too many entries are waiting to be applied.
- * If the disk is full, it must still respond to reads, with an out-of-space error.
+ * raftd must respond to reads with an out-of-space error if the disk is full. This holds even while
+ * too many entries are waiting to be applied, when raftd normally stops reading requests from apid.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {

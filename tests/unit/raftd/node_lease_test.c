@@ -284,8 +284,9 @@ Test(node_lease, no_other_leader_exists_during_lease)
 }
 
 /*
- * Node 2 confirms the first leader's lease and crashes before it has stored anything from that
- * leader. Node 3, which is partitioned from the leader, then requests node 2's vote.
+ * Node 2 acknowledges a heartbeat, which gives the cluster's first leader its lease. Node 2 then
+ * crashes before it has stored anything from that leader. Afterward node 3, which is partitioned
+ * from the leader, requests node 2's vote.
  */
 static void restart_before_first_append(unsigned ticks)
 {

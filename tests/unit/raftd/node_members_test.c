@@ -73,8 +73,8 @@ Test(node_members, new_leader_waits_for_contact_with_members)
 }
 
 /*
- * A new member must serve reads as soon as it has applied a configuration that includes the leader.
- * Until then, its Raft core drops the leader's ReadIndex responses.
+ * The Raft core of a new member drops the leader's ReadIndex responses until the member has applied
+ * a configuration that includes the leader. As soon as it has done so, the member must serve reads.
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
@@ -92,8 +92,8 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 }
 
 /*
- * The second node starts as a learner. As a voter with a wrong URL, it would leave the first node
- * without a quorum.
+ * The second node starts as a learner. If it started as a voter and its URL were wrong, the first
+ * node would lose its quorum.
  */
 Test(node_members, second_voter_is_learner_until_caught_up)
 {
@@ -202,9 +202,9 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * A new node reuses the id of an initial member and has received only the first log entry. In that
- * entry, this id is the sole voter. The node must not elect itself, because the entry refers to the
- * earlier member.
+ * A new node reuses the id of an initial member and has received only the first log entry. The
+ * configuration in that entry lists this id as the only voter. The new node must not elect itself,
+ * because that voter is the earlier member with the same id.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
@@ -404,8 +404,8 @@ Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
 }
 
 /*
- * The removed node was started with --join, but must not conclude that it is still waiting to be
- * added.
+ * A node that was started with --join is later removed, and its raftd crashes. The restarted raftd
+ * must recognize the removal, and must not conclude that the node is still waiting to be added.
  */
 Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 {
@@ -476,7 +476,10 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
     cluster_tick(cluster, 3);
     cr_assert_eq(cluster_leader(cluster), 4);
     cluster_isolate(cluster, 2, false);
-    /* Only the leader can reach member 2, and member 2 does not yet know the leader as a member. */
+    /*
+     * Cut member 2 off from all members except the leader. Member 2 has not yet learned that the
+     * leader was added to the cluster.
+     */
     cluster->blocked[2][1] = cluster->blocked[1][2] = true;
     cluster->blocked[2][3] = cluster->blocked[3][2] = true;
     cluster_tick(cluster, 40);

@@ -303,7 +303,10 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     free_shipped_snapshot(&shipped_snapshot);
 }
 
-/* raftd must not receive APPLY_DONE before every apid has been notified of the new state. */
+/*
+ * After a snapshot is installed, storaged must notify every apid of the new state before it sends
+ * APPLY_DONE to raftd.
+ */
 Test(node_install, apids_are_notified_before_raftd)
 {
     struct shipped_snapshot shipped_snapshot;

@@ -1,5 +1,6 @@
 /*
- * Runs the tests of a corrupt state with both the state and the log in RocksDB.
+ * Runs the tests in node_loadable_test.c, which cover a corrupt state. Here both the state and the
+ * log are stored in RocksDB.
  */
 #define TESTS_ON_DISK
 #define FIXTURE_STORAGE  MS_STORAGE_ROCKSDB

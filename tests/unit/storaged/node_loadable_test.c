@@ -1,5 +1,6 @@
 /*
- * Tests what a node does when a snapshot or the startup finds that its state is corrupt.
+ * Tests what a node does if it finds its state corrupt, either while taking a snapshot or at
+ * startup.
  */
 #include <fcntl.h>
 
@@ -52,7 +53,10 @@ static void start(uint32_t voters)
         fixture_send_apply(&f, f.index, i);
         fixture_run_until_idle(&f);
     }
-    /* This entry records that the previous ones are committed. */
+    /*
+     * Append one more entry, because its log write also stores a commit index that covers the
+     * previous entries.
+     */
     fixture_append(&f, KEYS + 1);
     begin_change(&meta);
     cr_assert_eq(
@@ -171,8 +175,7 @@ static const char *snapshot_path(const char *dir)
     return path;
 }
 
-/* Leaves the member with a compacted log, and with corruption in its state and its only snapshot.
- */
+/* Compacts the member's log, and then corrupts both its state and its only snapshot. */
 static void write_corrupt_snapshot(enum flaw flaw)
 {
     struct engine *engine = f.node->parts.engine;
@@ -202,7 +205,10 @@ Test(node_loadable, unloadable_snapshot_starts_a_repair_and_is_kept)
     for (int flaw = 0; flaw < FLAW_KINDS; flaw++) {
         start(2);
         write_corrupt_snapshot((enum flaw)flaw);
-        /* The second pass is a restart during the quarantine. */
+        /*
+         * The first pass finds the corruption and quarantines the state. The second pass restarts
+         * storaged while the state is still quarantined.
+         */
         for (int pass = 0; pass < 2; pass++) {
             fixture_restart(&f, pass == 0 ? MS_END_CRASHED : MS_END_KILLED);
             cr_assert(f.node->parts.quarantine.has_placeholder);

@@ -15,7 +15,7 @@
 enum {
     SNAPSHOT_INDEX = 6,
     LAST_INDEX = 9,
-    DIVERGED = 100, /* Number of the key that only the diverged member writes. */
+    DIVERGED = 100, /* Identifies a test key that only the diverged member writes. */
     SNAPSHOT_BYTES_MAX = 1 << 16,
 };
 
@@ -150,7 +150,10 @@ static void commit_check(const struct ms_check *check)
         .kind = MS_COMMAND_STATE_CHECK, .body = body, .body_bytes = ms_check_encode(check, body)});
 }
 
-/* Starts the member, and begins a check of two voters in which the member has the given flags. */
+/*
+ * Starts the member, and begins a state check (a comparison of state hashes) between it and one
+ * other voter. `flags` holds additional MS_CHECK_* flags for the member.
+ */
 static void begin_check(uint32_t flags)
 {
     start(&member);

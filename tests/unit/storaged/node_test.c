@@ -394,7 +394,8 @@ static void append_change(struct node_fixture *f, bool record)
     void *payload;
 
     if (record) {
-        append.hard_state.commit = 1; /* the commit index does not cover the change */
+        /* keep the commit index below the index of the membership change */
+        append.hard_state.commit = 1;
     }
     cr_assert_eq(link_fixture_entries(&f->log, MS_IPC_LOG_APPEND, &append, sizeof(append), f->index,
                                       1, &change),
@@ -422,8 +423,9 @@ static void stop_and_start(struct node_fixture *f)
 }
 
 /*
- * After a restart, a membership change must take effect if its configuration is in the log, even if
- * the stored commit index is lower. A configuration is written only after its change is committed.
+ * After a restart, a membership change must take effect if the resulting configuration is recorded
+ * in the log, even if the stored commit index is below the change. That record proves that the
+ * change was committed, because it is written only after the commit.
  */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {
@@ -544,7 +546,8 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
         link_fixture_expect(&f.log, MS_IPC_LOG_DURABLE, &durable, sizeof(durable));
     }
     /*
-     * raftd follows a leader of term 2, whose entries up to index 5 are not yet in the local log.
+     * Publish a status in which raftd follows a leader of term 2. That leader's entries up to index
+     * 5 are not in the local log yet.
      */
     ms_status_page_write(f.page, &status, true);
     fixture_restart(&f, MS_END_CRASHED);

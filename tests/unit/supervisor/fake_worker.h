@@ -33,7 +33,8 @@ enum fake_member {
     /* A request for this member is rejected, with the id in the error text. */
     FAKE_MEMBER_UNKNOWN = 404,
     FAKE_MEMBER_SILENT = 408, /* A request for this member never gets a response. */
-    FAKE_MEMBER_DEADLY = 410, /* A request for this member kills raftd. */
+    /* The fake raftd dies when it receives a request for this member id. */
+    FAKE_MEMBER_DEADLY = 410,
     /* A request for this member succeeds, and reports that this node was removed. */
     FAKE_MEMBER_SELF = 499,
 };

@@ -102,7 +102,10 @@ Test(listeners, peer_socket_binds_to_own_url)
     listeners_close(&listeners);
 }
 
-/* A user who starts two unrelated single-node clusters on one machine must not get an error. */
+/*
+ * A single-node cluster starts even if its peer port is already in use. A user can therefore run
+ * two unrelated single-node clusters on one machine.
+ */
 Test(listeners, single_node_starts_without_peer_port)
 {
     static struct ms_config config = {.id = 1, .port = 0, .listen = "127.0.0.1"};

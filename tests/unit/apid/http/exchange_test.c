@@ -53,8 +53,8 @@ static struct http_exchange *pause_reader(struct http2_client *client, size_t un
 }
 
 /*
- * All streaming responses share half of the server's limit on unsent data. A slow reader that fills
- * this share blocks the other streams, so the server must close it.
+ * All streaming responses share half of the server's limit on unsent data. A slow reader that uses
+ * up this half blocks the other streams. The server must therefore close the slow reader's stream.
  */
 Test(exchange, a_slow_reader_is_closed_once_it_blocks_other_streams)
 {

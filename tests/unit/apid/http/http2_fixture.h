@@ -94,7 +94,10 @@ static inline int http2_on_header(nghttp2_session *session, const nghttp2_frame 
     return 0;
 }
 
-/* libnghttp2 callback that logs the end of headers and streams, and records GOAWAY frames. */
+/*
+ * libnghttp2 callback that adds a mark to the log when a header block or a stream ends. It also
+ * records GOAWAY frames.
+ */
 static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_client *client = ctx;

@@ -468,8 +468,8 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
     /* Mark the connections as idle. */
     http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at);
     /*
-     * apid sees all of the following events in one event loop iteration, and handles the new
-     * connection on the listening socket first.
+     * The next three calls open two connections and send data on an idle one. apid notices all
+     * three in one event loop iteration, and handles the listening socket first.
      */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);

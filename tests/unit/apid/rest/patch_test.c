@@ -98,8 +98,8 @@ Test(patch, invalid_patches_are_rejected)
 }
 
 /*
- * Covers patches of up to PATCH_NAMES_MAX keys and just above that limit, including patches that
- * are too large for a single transaction.
+ * Patches with up to PATCH_NAMES_MAX keys must produce a valid operation, even if the keys do not
+ * fit in a single transaction. A patch with one more key must be rejected.
  */
 Test(patch, largest_patch_passes_ms_op_check)
 {

@@ -461,7 +461,10 @@ Test(rest, reads_per_iteration_are_bounded)
     memory_remove();
 }
 
-/* After a follower installs a snapshot, reads must use the new database file. */
+/*
+ * Installing a snapshot on a follower creates a new database file (a new store epoch). Later reads
+ * must use that file.
+ */
 Test(rest, reads_switch_to_a_new_store_epoch)
 {
     static const char request[] = "GET /a?consistency=serializable HTTP/1.1\r\nHost: x\r\n\r\n";

@@ -130,8 +130,8 @@ static void arrive(size_t i, bool serializable)
 }
 
 /*
- * Each event loop iteration serves only a limited amount of reads. A read beyond that limit is
- * served in a later iteration.
+ * Each event loop iteration has a budget for serving reads. Once the budget is used up, further
+ * reads wait for a later iteration.
  */
 Test(barrier, reads_wait_when_the_budget_is_used_up)
 {
@@ -188,9 +188,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * Reads must wait for a minimum applied index when a store is new, but not when the same store
-     * is reopened. To tell the two cases apart, lower the applied index below that minimum. It
-     * never decreases in production.
+     * Reads of a new store must wait for a minimum applied index, but reads of a reopened store
+     * must not. To make that difference visible, set the applied index below the minimum. In
+     * production, the applied index never decreases.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -226,8 +226,8 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     cr_assert(world.served[1]);
     world.status.member_count = 1;
     /*
-     * A node that is the only member has applied every acknowledged write, so its reads do not wait
-     * for the commit index.
+     * If the node is the only member, no write is acknowledged before the node has applied it. Its
+     * reads therefore need not wait for the applied index to reach the commit index.
      */
     world.status.commit = 12;
     arrive(2, false);
@@ -436,8 +436,8 @@ static void world_start_waiting(enum ms_read_mode mode)
     world_start(mode);
     world.barrier.port.store_waits = true;
     /*
-     * In this mode, storaged waits until each read's index is applied. The read barrier must
-     * therefore release reads even if the applied index stays 0.
+     * With store_waits set, it is storaged that waits until each read's index is applied. The read
+     * barrier must therefore release reads even if the applied index stays 0.
      */
     world.applied = 0;
 }

@@ -244,8 +244,8 @@ Test(remote, responses_may_arrive_in_any_order)
 }
 
 /*
- * Pending reads are resent once the new storaged has reported the applied index that it must reach
- * before it serves reads.
+ * After a restart, storaged reports which log index it must apply before it can serve reads. apid
+ * resends its pending reads once it has received that report.
  */
 Test(remote, reads_survive_a_storaged_restart)
 {

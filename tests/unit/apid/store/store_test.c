@@ -364,7 +364,10 @@ Test(store, running_out_of_memory_fails_only_the_read)
     wait_for(&outcome, 1);
     cr_assert_eq(outcome.status, STORE_BUSY);
 
-    /* With a limit of 0, even a short result cannot be copied out of the IPC ring. */
+    /*
+     * apid copies each result from the IPC ring into a buffer. Limit that buffer to 0 bytes, so
+     * that the copy fails even for a short result.
+     */
     store->payload_copy.limit = 0;
     store_read(store, &req);
     fixture_send_result(expect_read(&tree, data), MS_RESULT_OK, body.data, 100);

@@ -272,8 +272,9 @@ Test(ring, waiting_producer_is_woken_once)
 
     ring_fixture_init(&f);
     /*
-     * The first call to ms_ring_producer_waits() after attaching to a ring is a special case that
-     * always checks the wakeup flag. Make that call now, before the actual test.
+     * A newly attached consumer always checks whether the producer is waiting, in its first call to
+     * ms_ring_producer_waits(). Make that call now, so that this special case does not affect the
+     * test.
      */
     (void)ms_ring_producer_waits(&f.consumer);
     while (push(&f.producer, 100, n) == MS_OK) {

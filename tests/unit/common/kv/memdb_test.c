@@ -388,16 +388,17 @@ Test(memdb, long_keys_are_stored_in_branches)
     fixture_init(&f);
     change(&f, "w", 2, "before");
     /*
-     * The marker record's key is the first 510 bytes of the long key plus a zero byte. The record
-     * points to branch 7, which holds the rest of the long key.
+     * The key is too long for LMDB, so it is stored in two parts. The first part is an index record
+     * whose key is the first 510 bytes plus a zero byte. That record points to branch number 7,
+     * which holds the remaining bytes.
      */
     memcpy(part, key, 510);
     part[510] = 0;
     rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     /*
-     * The key of the branch entry is the branch id followed by the remaining 90 bytes of the long
-     * key.
+     * The remaining 90 bytes of the long key go into the `branches` database. Their LMDB key starts
+     * with the 8-byte id in `branch`, which links them to the first part of the key.
      */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);

@@ -1,5 +1,6 @@
 /*
- * Tests the limits and the rejection of a proposal batch. Submission is covered by the node tests.
+ * Tests the limits on a batch of proposals, and how a batch is rejected. The raftd node tests cover
+ * how a batch is submitted.
  */
 #include "raftd/api/proposals.h"
 

@@ -52,8 +52,9 @@ Test(read_queue, later_result_completes_earlier_requests)
 }
 
 /*
- * raftd can request a read index for itself. The request completes like one from an apid. Repeating
- * it while it is pending does not queue a second request.
+ * raftd can make a ReadIndex request of its own, rather than on behalf of an apid. Both kinds of
+ * request complete in the same way. If raftd repeats its request while the first is pending, no
+ * second request is queued.
  */
 Test(read_queue, local_request_stores_read_index)
 {

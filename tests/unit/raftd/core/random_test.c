@@ -62,8 +62,8 @@ static void check_leaders(void)
                   "two leaders in term %lu", status.term);
         leaders[status.term] = status.id;
         /*
-         * Check leader completeness: the leader's last log index must be at least its applied
-         * index.
+         * As a basic check of leader completeness, verify that the leader's log reaches at least
+         * its applied index.
          */
         if (status.term_committed) {
             cr_assert_geq(status.last_index, f.nodes[i].applied);
@@ -336,9 +336,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 }
 
 /*
- * Regression test for a leader that never learned of a higher term. A member that the leader needed
- * for its quorum had that higher term. A campaign by that member would have spread the term. But
- * the member had been removed and added again, knew only of the removal, and so never campaigned.
+ * Regression test for a leader that never learned that another member had a higher term. The leader
+ * needed that member for its quorum. The member would have spread the term by campaigning, but it
+ * believed that it had been removed. It had not learned that it was later added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

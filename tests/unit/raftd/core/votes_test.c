@@ -66,7 +66,8 @@ static void check_remaining_voter_is_elected(bool pre_vote)
 
     campaign(2);
     /*
-     * Node 2 lost the election under the old configuration, but has learned the new configuration.
+     * Node 2 lost the election, because it campaigned under the old configuration. During the
+     * election, however, it learned that the new configuration is committed.
      */
     cr_assert_eq(fixture_status(&f, 2).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 2).commit, CHANGE_AT);
@@ -89,8 +90,8 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 
 /*
  * A node must adopt the commit index from a pre-vote rejection even if the rejection has an old
- * term. Waiting for the sender to reach the current term could take forever: the sender cannot
- * campaign, and pre-votes do not raise its term.
+ * term. The node that sent the rejection might never reach the current term, because it cannot
+ * campaign and pre-vote requests do not raise its term.
  */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {
@@ -196,8 +197,8 @@ Test(raft_votes, 5_3_commits_of_entries_that_this_log_does_not_have_are_ignored)
 }
 
 /*
- * A leader advances its commit index only through its own quorum, even if a late vote rejection
- * carries a higher index.
+ * A leader must not adopt the commit index in a vote rejection that arrives late, even if that
+ * index is higher. It commits entries only when a quorum has acknowledged them.
  */
 Test(raft_votes, 5_4_2_a_leader_does_not_take_commits_from_votes)
 {

@@ -262,7 +262,9 @@ Test(admission, conflicting_lists_block_bootstrap_until_resolved)
     cr_assert(admission_elections_disabled(&a, after_ms(2 * ELECTION_MS)), "the rejecting node");
     cr_assert(admission_elections_disabled(&b, after_ms(2 * ELECTION_MS)), "the rejected node");
 
-    /* Restart the misconfigured node with an empty data directory and the correct list. */
+    /*
+     * Restart the misconfigured node with an empty data directory and the correct --cluster list.
+     */
     init(&b, 2, THREE, false);
     admission_set_bootstrapping(&b, true);
     cr_assert_eq(dial(&a, &b, 3 * ELECTION_MS), PEERS_ADMITTED);
@@ -482,8 +484,8 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     admission_connected(&c, 2);
     conf = three(&b, true);
     /*
-     * Node `c` has replaced an earlier member with the same id and is catching up. Its membership
-     * is now newer than that of node `a`, but still lists the earlier member.
+     * Node `c` has replaced an earlier member with the same id, and is catching up. Give `c` a
+     * membership that is newer than that of node `a`, but that still lists the earlier member.
      */
     admission_set_membership(&c, &conf, 9);
     cr_assert_eq(dial(&b, &c, 100), PEERS_ADMITTED);

@@ -26,7 +26,10 @@ struct entry {
     raft_term term;
     struct raft_change change;
     struct member_context context;
-    /* If the test sets this rejection reason, the membership change in this entry has no effect. */
+    /*
+     * A rejection reason that the test can set. If it is set, the membership change in this log
+     * entry has no effect.
+     */
     const char *reject_reason;
 };
 

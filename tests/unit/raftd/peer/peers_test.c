@@ -490,8 +490,8 @@ Test(peers, copy_of_a_live_member_is_rejected)
 }
 
 /*
- * A second node that uses the id of a running member is rejected, even if this node opened the
- * connection.
+ * A node must reject a peer that uses the id of another running member. This holds even if the
+ * rejecting node opened the connection itself.
  */
 Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {

@@ -300,8 +300,8 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
     }
     while (stats_of(network, 1).protocol_errors == 0) {
         /*
-         * Ignore errors. A partial write is rare, and it too makes the node close the connection
-         * with a protocol error.
+         * Ignore the result of send(). A partial write is rare, and also leads to the expected
+         * outcome: the node closes the connection with a protocol error.
          */
         (void)send(fd, pings, sizeof(pings), MSG_NOSIGNAL);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);

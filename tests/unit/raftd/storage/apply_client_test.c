@@ -237,7 +237,10 @@ Test(apply_client, queued_entries_are_superseded_by_snapshot)
     struct fixture f;
 
     init(&f, true);
-    /* Entry 3 is not sent until the configuration that it produces is durable. */
+    /*
+     * Entry 3 is a configuration change. It is not sent until the resulting configuration is
+     * durable.
+     */
     expect_entries(&f, 1, 2);
     replace(&f);
     expect_snapshot(&f);

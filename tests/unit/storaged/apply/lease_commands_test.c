@@ -194,8 +194,8 @@ static void run_key_owned(struct machine *m)
     (void)expect_lease(m, MS_COMMAND_LEASE_RENEW, (struct ms_lease_command){.lease = ids[0]}, 60);
 
     /*
-     * A lease that belongs to a key ends when it expires, when the key gets another lease, or when
-     * the key is overwritten or deleted.
+     * A lease that was created for a single key (MS_OP_OWN_LEASE) ends when it expires. It also
+     * ends when that key gets another lease, is overwritten, or is deleted.
      */
     EXPECT(m, "put 5", PUT_WITH("k", "4", MS_OP_OWN_LEASE, 30));
     cr_assert_null(lease_of(m, ids[0]));

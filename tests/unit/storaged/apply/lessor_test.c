@@ -166,8 +166,9 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * A checkpoint records a lease's remaining time, and is ignored if that time exceeds the TTL. A new
- * leader extends each lease, possibly beyond its TTL, so checkpoints must leave out that extension.
+ * A lease checkpoint records the lease's remaining time in the log. The checkpoint is ignored if
+ * that time exceeds the TTL. A new leader extends each lease, which can push the remaining time
+ * above the TTL. The recorded time must therefore exclude the extension.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {
@@ -190,7 +191,7 @@ Test(lessor, leader_changes_restart_a_timer_once_per_renewal)
     expect_remaining(lessor, 9000, 1, 11000);
     take_over(lessor, 1000, 0, 12000);
     expect_remaining(lessor, 12000, 1, 8000);
-    /* The lease's timer does not run while the cluster has no leader. */
+    /* The cluster has no leader for 60 seconds. That time must not count against the lease. */
     take_over(lessor, 1000, 60000, 73000);
     expect_remaining(lessor, 73000, 1, 7000);
     update(lessor, lease_of(1, 10, 6), 74000);

@@ -492,9 +492,9 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
  * Fills a store, deletes all keys in one operation, compacts, and checks that the store is no
  * longer full. The delete must fit in the store's reserved space.
  *
- * Returns the status of reading the delete's watch events afterward. With long keys, that status is
- * MS_ECOMPACTED. Their tombstones are about as large as the keys were, so compaction must remove
- * the tombstones to free space.
+ * Then reads the delete's watch events, and returns the status of that read. With long keys, the
+ * tombstones are about as large as the keys were, so compaction must remove the tombstones to free
+ * space. The events are then gone, and the status is MS_ECOMPACTED.
  */
 static int empty_full_store(size_t key_bytes)
 {

@@ -99,8 +99,8 @@ Test(revision_bump, later_restores_begin_with_later_revisions)
     cr_assert_gt(first, 5);
     cr_assert_eq(revision_bump_first_term(NOW_MS + 10, 5), first + 10);
     /*
-     * The restored cluster's first term is well above the first term after an earlier restore, even
-     * if the clock was set back between the two restores.
+     * After a second restore, the cluster must start at a much higher term than it did after the
+     * first restore. This holds even if the clock was set back between the two.
      */
     cr_assert_gt(revision_bump_first_term(NOW_MS, first + 50), first + 50 + 1000000);
     cr_assert_lt(revision_bump_first_term(NOW_MS, 5) * REVISION_BUMP_PER_TERM, UINT64_C(1) << 53);

@@ -130,7 +130,10 @@ static size_t body_of(uint64_t seq, uint8_t dst[512])
     return bytes;
 }
 
-/* Records a new operation with a generated outcome, or a duplicate with its stored outcome. */
+/*
+ * Records an operation in the session table. A new operation gets a generated outcome. A duplicate
+ * keeps the outcome that is already stored.
+ */
 static void record_entry(struct sessions *sessions, struct fake *fake, struct sessions_entry entry,
                          bool with_body)
 {
@@ -427,7 +430,10 @@ Test(sessions, bodies_are_kept_as_long_as_their_outcomes)
     record_entry(sessions, &fake, entry, true);
     expect_body(sessions, &fake, 1, 190);
     cr_assert_eq(count_bodies(&fake), 38);
-    /* The client acknowledges two chunks of SESSIONS_CHUNK outcomes each. */
+    /*
+     * The client acknowledges the results of 2 * SESSIONS_CHUNK operations, which fill two stored
+     * records (chunks).
+     */
     entry.id.seq = 3 * SESSIONS_CHUNK + 1;
     entry.ack_seq = 2 * SESSIONS_CHUNK;
     entry.log_index++;

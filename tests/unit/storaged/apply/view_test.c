@@ -1,5 +1,6 @@
 /*
- * Tests, with every engine, what the operations of a large transaction see of the earlier ones.
+ * Tests that each operation in a large transaction sees the changes of the earlier operations. Runs
+ * with every engine.
  */
 #include "tests/unit/storaged/op_fixture.h"
 
@@ -70,7 +71,7 @@ static void run_many_ranges(struct machine *machine)
     for (size_t i = 0; i <= KEYS; i++) {
         (void)snprintf(keys[i], sizeof(keys[i]), "%04zu", i);
     }
-    /* Puts in a scattered order alternate with counts. */
+    /* The transaction mixes key counts with puts, whose keys are in a scattered order. */
     for (size_t i = 0; i < KEYS; i++) {
         const size_t first = i * 7 % (KEYS - 20);
 

@@ -26,13 +26,16 @@ struct log_script {
     uint64_t step;
     raft_term term;
     raft_index last_index;
-    /* Snapshot index before log_script_snapshot() runs for the current script step. */
+    /*
+     * Index of the log's snapshot during the current step of the test script, until
+     * log_script_snapshot() runs.
+     */
     raft_index snapshot_index;
     /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
     raft_index next_snapshot_index;
     /*
-     * First index of the log before log_script_snapshot() runs. In some steps, that function raises
-     * the first index to compacted_first.
+     * First index of the log before log_script_snapshot() runs. In some script steps, that function
+     * compacts the log, which then starts at compacted_first.
      */
     raft_index first_index;
     raft_index compacted_first;
@@ -272,7 +275,10 @@ static inline const char *log_script_check_conf(struct log_store *store,
         return rc == MS_ENOENT ? NULL : "found a configuration that was never recorded";
     }
     if (rc == MS_ENOENT && expected + 1 == first_index) {
-        /* The expected configuration is the one in the snapshot, so the log need not contain it. */
+        /*
+         * Finding no configuration is acceptable here. The expected one is in the snapshot, so the
+         * log does not need to contain it.
+         */
         return NULL;
     }
     if (rc != MS_OK || found != expected || bytes != LOG_SCRIPT_CONF_BYTES) {
@@ -286,8 +292,8 @@ static inline const char *log_script_check_conf(struct log_store *store,
  * store has reached. Returns NULL if they match. Otherwise returns a description of the mismatch,
  * which is valid until the next call.
  *
- * Sets *snapshot_recorded to true unless the store is missing that step's snapshot or compaction
- * record.
+ * Sets *snapshot_recorded to false if the store lacks the snapshot record or the compaction record
+ * of that step, and to true otherwise.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

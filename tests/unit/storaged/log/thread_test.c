@@ -19,8 +19,8 @@ struct thread_fixture {
     struct ms_link raftd;
     struct disk_io io;
     /*
-     * The test's claim() callback reports that a received snapshot exists at this log index. 0
-     * means that there is no such snapshot.
+     * Log index of the received snapshot that the test pretends to have, or 0 for none. The test's
+     * claim() callback succeeds only for this index.
      */
     raft_index claimable;
     /*
@@ -322,8 +322,8 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
     cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
 
     /*
-     * Recording a snapshot and compacting the log must work on a full disk, because both free disk
-     * space without allocating any.
+     * Recording a snapshot and compacting the log must work on a full disk. These two operations
+     * release disk space and do not allocate any.
      */
     request = (struct log_thread_snapshot_done){
         .snapshot_index = durable * 50, .snapshot_term = 1, .compact_index = durable * 50};

@@ -58,7 +58,10 @@ static struct state_dir *open_fixture(struct fixture *fixture)
     return dir;
 }
 
-/* Creates a state directory with a complete store, like the first storaged of a node. */
+/*
+ * Creates a state directory with a complete store, as storaged does when a node starts for the
+ * first time.
+ */
 static void leave_store(struct fixture *fixture)
 {
     struct state_dir *dir = open_fixture(fixture);

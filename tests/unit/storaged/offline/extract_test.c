@@ -94,8 +94,8 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     log_store_destroy(store);
 
     /*
-     * The revision must jump ahead after the restore, because the old cluster might have used the
-     * following revisions for different changes.
+     * The revision must jump ahead after the restore. The old cluster might have used the revisions
+     * just above the backup's revision for other changes.
      */
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
     MUST(snapshot_files_open(path, &files, err));
@@ -108,7 +108,10 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     site_fini(&site);
 }
 
-/* Restores the site's backup, and appends one entry that is not known to be committed. */
+/*
+ * Sets up a test node (`site`) from a backup. Then appends one log entry that is not known to be
+ * committed.
+ */
 static void restore_and_append(struct site *site, const uint8_t *data, size_t len_bytes)
 {
     struct log_entry entry = {.data = data, .data_bytes = (uint32_t)len_bytes};
@@ -127,7 +130,10 @@ static void restore_and_append(struct site *site, const uint8_t *data, size_t le
     log_store_destroy(store);
 }
 
-/* Writes the backup of a running node without a leader, and returns its cluster version. */
+/*
+ * Writes a backup as a running node does when it has no leader. Returns the backup's cluster
+ * version.
+ */
 static uint32_t back_up_with_log(struct site *site)
 {
     static uint8_t bytes[1 << 22];

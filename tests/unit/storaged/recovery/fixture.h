@@ -66,8 +66,8 @@ static inline int log_read(void *ctx, raft_index low, raft_index high, size_t ma
 }
 
 /*
- * Implements rebuild_log.conf. In the fake log, only every other configuration change has an
- * effect.
+ * Implements rebuild_log.conf. In the fake log, every second configuration change leaves the
+ * configuration unchanged, and this function returns MS_ENOENT for it.
  */
 static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *len_bytes)
 {

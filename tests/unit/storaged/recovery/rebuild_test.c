@@ -67,8 +67,8 @@ Test(rebuild, reuses_the_state_of_a_killed_process)
 }
 
 /*
- * The commit index on disk can already cover a membership change whose resulting configuration has
- * not been written yet. The log replay must stop at such a change.
+ * A membership change can be recorded as committed on disk before the configuration that it
+ * produces has been written. The log replay must stop at such a change.
  */
 Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {

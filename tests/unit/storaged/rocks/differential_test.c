@@ -122,8 +122,8 @@ static bool next_entry(struct pair *pair, raft_index index, struct apply_entry *
         sent = &pair->sent[client][seq % REFERENCE_KEPT];
         cr_assert_eq(ms_command_decode(sent->data, sent->len_bytes, &wanted.command), MS_OK);
         /*
-         * A duplicate command is never executed, so the reference model does not need its
-         * operation.
+         * The reference model never executes a duplicate command, so leave the command's operation
+         * unset.
          */
         wanted.op = NULL;
     } else {

@@ -159,7 +159,7 @@ Test(rocks_log, a_corrupt_table_is_reported_with_the_directory)
     fixture_make_dir(path);
     leave_log(path);
     cr_assert_eq(open_log(path, 0, &store, &err), MS_OK, "%s", err.text);
-    log_store_destroy(store); /* Recovery has flushed the entries to an SST file. */
+    log_store_destroy(store); /* Opening the log has flushed its entries to an SST file. */
     find_file(path, ".sst", table);
     flip(table, 40);
     cr_assert_eq(open_log(path, 0, &store, &err), MS_ECORRUPT, "%s", err.text);
@@ -249,8 +249,8 @@ Test(rocks_log, batches_are_bounded)
 }
 
 /*
- * A configuration is removed when its entry is truncated. The configuration of an installed
- * snapshot is kept.
+ * A stored cluster configuration is removed when the log entry that produced it is truncated. A
+ * configuration that came from an installed snapshot is kept.
  */
 Test(rocks_log, configurations_are_removed_with_their_entries)
 {

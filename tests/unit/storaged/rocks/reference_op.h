@@ -32,19 +32,19 @@ struct reference_key {
 };
 
 struct reference_lease {
-    uint64_t id; /* The lease id, or 0 if this slot is unused. */
+    uint64_t id; /* The lease ID, or 0 if this slot is unused. */
     uint64_t ttl_s;
     uint64_t remaining_s;
     raft_index renewal_index;
 };
 
 struct reference_saved_result {
-    uint64_t seq; /* The lease id, or 0 if this slot is unused. */
+    uint64_t seq; /* The operation's sequence number, or 0 if this slot is unused. */
     enum ms_result_code code;
     uint64_t revision;
     /*
-     * The oldest revision that must still be in the history to recompute this result for a
-     * duplicate.
+     * The oldest revision needed to recompute this result if the command is applied a second time.
+     * The result can be recomputed only while that revision is in the history.
      */
     uint64_t oldest_revision;
     uint8_t *body;
@@ -310,8 +310,9 @@ static inline bool reference_holds(struct reference *reference, const struct ms_
 }
 
 /*
- * Evaluates the comparisons of a transaction and its nested transactions, and records the outcomes
- * in reference->decided.
+ * Evaluates the comparisons of a transaction, and then those of the nested transactions in the
+ * branch that is taken. For each transaction, records in reference->decided whether its comparisons
+ * held.
  */
 static inline void reference_decide(struct reference *reference, const struct ms_op *op)
 {

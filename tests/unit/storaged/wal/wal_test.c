@@ -131,7 +131,10 @@ static ssize_t fake_write_at(void *ctx, int fd, const void *data, size_t len, of
         len = len / 2 / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES;
         len = len == 0 ? WAL_BLOCK_BYTES : len;
     } else if (disk->short_writes && now % 2 == 0) {
-        /* Report that less than a block was written, so that the WAL must write the block again. */
+        /*
+         * Simulate a short write of less than one block. The WAL must then write the whole block
+         * again.
+         */
         return (ssize_t)len / 2;
     }
     return pwrite(fd, data, len, offset);
@@ -246,8 +249,8 @@ Test(wal, a_failed_sync_is_not_retried)
     wal_fixture_put(store, 1, 10);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     /*
-     * With direct I/O, the write itself makes the data durable. There is no separate sync call, so
-     * make the write fail.
+     * Make the write fail, because direct I/O has no separate sync call that could fail. The write
+     * itself makes the data durable.
      */
     disk.fail_at = 0;
     disk.sync_errno = EIO;
@@ -298,8 +301,8 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
         wal_fixture_put(store, ++last, 1000);
         cr_assert_eq(fixture_sync(store, NULL), MS_OK);
         /*
-         * These segments fill up quickly, so give the preallocation thread time to notice the full
-         * disk.
+         * Wait briefly, so that the preallocation thread can notice the full disk before this loop
+         * has filled all of the preallocated segments.
          */
         (void)poll(&wait, 1, 5);
         log_store_service(store);
@@ -319,7 +322,10 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
                   syncs_after_warning);
     cr_assert_eq(log_store_sync(store, NULL), MS_EAGAIN);
 
-    /* The snapshot and compaction records use the space that the segment reserves for them. */
+    /*
+     * Recording a snapshot and compacting still succeed, because the segment reserves space for
+     * those records.
+     */
     cr_assert_eq(log_store_set_snapshot(store, last - 1, 1, NULL), MS_OK);
     cr_assert_eq(log_store_compact(store, last - 1, NULL), MS_OK);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK, "the released segments must be reusable");

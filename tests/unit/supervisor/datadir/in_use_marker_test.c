@@ -102,7 +102,7 @@ static void fixture_fini(struct marker_fixture *f)
     (void)nftw(f->root, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Returns true if the identity file on disk contains the marker. */
+/* Returns true if the identity file on disk marks the data directory as used. */
 static bool is_marked(const struct marker_fixture *f)
 {
     char path[sizeof(f->config.node_dir) + 16];

@@ -1,5 +1,6 @@
 /*
- * Tests which records of the ticket table the next apid finds.
+ * Tests which records a restarted apid finds in the ticket table, which lists the keys of
+ * unfinished Lock and Campaign calls.
  */
 #include "apid/v3/services/ticket_table.h"
 

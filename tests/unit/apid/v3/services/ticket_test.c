@@ -102,8 +102,8 @@ static struct ms_op_id give_up_while_writing(void)
 }
 
 /*
- * Asserts that apid proposes to delete the Lock call's key. The proposal must be conditional on the
- * key's mod revision being unchanged. Returns the proposal's operation id.
+ * Asserts that apid proposes to delete the key that the Lock call wrote. The deletion must take
+ * effect only if the key's mod revision is unchanged. Returns the proposal's operation id.
  */
 static struct ms_op_id expect_withdrawal(struct ms_op_id after)
 {
@@ -185,7 +185,10 @@ Test(ticket, a_write_that_timed_out_is_resent_and_then_withdrawn)
     (void)close(fd);
 }
 
-/* Reports a halt, or its end, as storaged would, and waits until apid has received the report. */
+/*
+ * Acts as storaged and reports that it has stopped applying entries (a halt), or that the halt has
+ * ended. Waits until apid has received the report.
+ */
 static void set_halt(enum ms_outage halt)
 {
     const struct ms_store_space space = {.halt = halt};
@@ -208,7 +211,11 @@ Test(ticket, a_write_during_a_quarantine_is_withdrawn_after_the_repair)
     }
     set_halt(MS_OUTAGE_CORRUPT);
     cr_assert_eq(fixture.apid.store->deadlines.count, 1, "only the ticket's write may be pending");
-    apply_write(id, 5); /* This result, from the diverged state, says to keep the key. */
+    /*
+     * Report that the write was applied. This result would make apid keep the lock's key, but it
+     * comes from diverged state and must be ignored.
+     */
+    apply_write(id, 5);
     set_halt(MS_OUTAGE_NONE);
     cr_assert_eq(fixture.apid.v3.abandoned_count, 1);
     cr_assert_eq(next_proposal(0).seq, id.seq);
