@@ -38,7 +38,7 @@ static void work_init(struct work *work)
     *work = (struct work){.runs = 0};
     (void)sem_init(&work->begun, 0, 0);
     (void)sem_init(&work->may_end, 0, 0);
-    MUST(ms_work_thread_init(&work->thread, run, work, err));
+    cr_assert_eq(ms_work_thread_init(&work->thread, run, work, NULL), MS_OK);
 }
 
 static bool is_finished(const struct work *work, int timeout_ms)
