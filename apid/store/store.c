@@ -1,5 +1,6 @@
 /*
- * Lifecycle, health reporting and per-iteration work of the store.
+ * Creates and destroys struct store, through which apid talks to raftd and storaged. Also reports
+ * their health, and does the work that is due in each event loop iteration.
  */
 #include <limits.h>
 #include <stdlib.h>

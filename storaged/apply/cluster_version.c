@@ -34,7 +34,7 @@ int apply_check_understood(struct apply *apply, const struct apply_entry *entry,
         ms_command_decode(entry->data, entry->len_bytes, &command) != MS_OK ||
         ms_command_required_version(&command, &apply->tree) > apply->cluster_version) {
         return ms_err_set(err, MS_EVERSION, 0,
-                          "cannot apply log entry %ju: this build does not know its command in "
+                          "cannot apply log entry %ju: the entry's command is unknown in "
                           "cluster version %u, and skipping it would make the replicas diverge; "
                           "use the version of metastore that wrote the entry, or a later one",
                           (uintmax_t)entry->index, apply->cluster_version);

@@ -8,8 +8,8 @@
  *            {"error":...}, with an error code  a final {"error":...} line
  *
  * The returned responses can be passed to http_respond(), http_send() and http_end(). Their memory
- * is normally freed when the HTTP request ends. A stream can send any number of messages before
- * then, so each streamed message is allocated separately.
+ * is normally freed when the HTTP request ends. Streamed messages are the exception: each is freed
+ * as soon as it has been sent, so that a long stream does not accumulate memory.
  */
 #ifndef METASTORE_APID_V3_RPC_REPLY_H
 #define METASTORE_APID_V3_RPC_REPLY_H
