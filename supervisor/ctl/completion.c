@@ -20,6 +20,7 @@ static const char function[] =
     "            [[ $word == = ]] || shape=\n"
     "        elif [[ $word == -* ]]; then\n"
     "            shape=${_metastore_shapes[\"$program $word\"]-}\n"
+    "            shape=${_metastore_shapes[\"${place% *} $word\"]-$shape}\n"
     "        elif [[ -n ${_metastore_words[\"$place $word\"]-} ]]; then\n"
     "            place+=\" $word\"\n"
     "        fi\n"
@@ -80,6 +81,11 @@ static void print_metavars(void)
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = options_row(id);
 
+        if (row->command != NULL) {
+            (void)printf("_metastore_shapes['metastorectl %s %s']='%s'\n", row->command, row->flag,
+                         row->metavar);
+            continue;
+        }
         (void)printf("_metastore_shapes['metastorectl %s']='%s'\n", row->flag, row->metavar);
         if (row->letter != 0) {
             (void)printf("_metastore_shapes['metastorectl -%c']='%s'\n", row->letter, row->metavar);

@@ -124,6 +124,10 @@ static void print_overview(void)
             (void)printf("\n%s:\n", heading);
         }
         paragraph.column = printf("  %s", command->syntax.usage);
+        if (paragraph.column > LEFT_WIDTH) {
+            (void)putchar('\n');
+            paragraph.column = 0;
+        }
         print_words(&paragraph, command->summary);
         (void)putchar('\n');
     }

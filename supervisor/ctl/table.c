@@ -3,13 +3,16 @@
 #include <string.h>
 
 #include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
 
-#define ANY          ARGUMENTS_MAX
-#define READ_OPTIONS (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
-#define LOCK_OPTIONS (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
+#define ANY                ARGUMENTS_MAX
+#define READ_OPTIONS       (OPTIONS_DATA | OPTION(REVISION) | OPTION(LOCAL))
+#define LOCK_OPTIONS       (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
+#define PASSWORD_OPTIONS   (OPTIONS_DATA | OPTION(NEW_PASSWORD) | OPTION(INTERACTIVE))
+#define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
 
 /* Accept any number of arguments for an admin command, because the node validates the arguments. */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
@@ -104,6 +107,66 @@ const struct ctl_command ctl_commands[] = {
      "remaining changes, compares every key, and prints \"verified\".\nRevision numbers are "
      "not preserved.\n  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
      .run_data = ctl_import},
+    {{"user", "add", 1, 1, "user add NAME[:PASSWORD]", PASSWORD_OPTIONS | OPTION(NO_PASSWORD),
+      .takes_new_user = true},
+     "create a user",
+     "Prompts for the password. If standard input is not a terminal, reads the\n"
+     "password from its first line instead.\n"
+     "  metastorectl user add alice <password.txt\n",
+     .run_data = ctl_user_add},
+    {{"user", "delete", 1, 1, "user delete NAME", .options = OPTIONS_DATA},
+     "delete a user",
+     .run_data = ctl_user_delete},
+    {{"user", "get", 1, 1, "user get NAME", .options = OPTIONS_DATA | OPTION(DETAIL)},
+     "show a user's roles",
+     .run_data = ctl_user_get},
+    {{"user", "list", 0, 0, "user list", .options = OPTIONS_DATA},
+     "list all users",
+     .run_data = ctl_user_list},
+    {{"user", "passwd", 1, 1, "user passwd NAME", .options = PASSWORD_OPTIONS},
+     "change a user's password",
+     .run_data = ctl_user_passwd},
+    {{"user", "grant-role", 2, 2, "user grant-role NAME ROLE", .options = OPTIONS_DATA},
+     "grant a role to a user",
+     .run_data = ctl_user_grant_role},
+    {{"user", "revoke-role", 2, 2, "user revoke-role NAME ROLE", .options = OPTIONS_DATA},
+     "revoke a role from a user",
+     .run_data = ctl_user_revoke_role},
+    {{"role", "add", 1, 1, "role add ROLE", .options = OPTIONS_DATA},
+     "create a role",
+     .run_data = ctl_role_add},
+    {{"role", "delete", 1, 1, "role delete ROLE", .options = OPTIONS_DATA},
+     "delete a role and revoke it from all users",
+     .run_data = ctl_role_delete},
+    {{"role", "get", 1, 1, "role get ROLE", .options = OPTIONS_DATA},
+     "show a role's permissions",
+     .run_data = ctl_role_get},
+    {{"role", "list", 0, 0, "role list", .options = OPTIONS_DATA},
+     "list all roles",
+     .run_data = ctl_role_list},
+    {{"role", "grant-permission", 3, 4, "role grant-permission ROLE TYPE KEY [END]",
+      .options = PERMISSION_OPTIONS},
+     "give a role access to keys",
+     "TYPE is read, write or readwrite. With END, the permission covers the keys from\n"
+     "KEY up to but not including END. An empty KEY with --prefix means all keys.\n"
+     "  metastorectl role grant-permission app readwrite /app/ --prefix\n",
+     .run_data = ctl_role_grant_permission},
+    {{"role", "revoke-permission", 2, 3, "role revoke-permission ROLE KEY [END]",
+      .options = PERMISSION_OPTIONS},
+     "remove a permission from a role",
+     "Specify the keys exactly as they were granted.\n",
+     .run_data = ctl_role_revoke_permission},
+    {{"auth", "enable", 0, 0, "auth enable", .options = OPTIONS_DATA},
+     "require all clients to authenticate",
+     "The user root must exist. It is granted the role root if necessary.\n"
+     "  metastorectl user add root && metastorectl auth enable\n",
+     .run_data = ctl_auth_enable},
+    {{"auth", "disable", 0, 0, "auth disable", .options = OPTIONS_DATA},
+     "give all clients full access",
+     .run_data = ctl_auth_disable},
+    {{"auth", "status", 0, 0, "auth status", .options = OPTIONS_DATA},
+     "show whether authentication is enabled",
+     .run_data = ctl_auth_status},
 
 #include "supervisor/admin/commands.def"
 

@@ -6,7 +6,7 @@ from fixture import CTL, FAILED, DEAD_URL, NODE, UNAVAILABLE, USAGE, Case
 
 DATA_COMMANDS = ["get k", "put k v", "del k", "list", "watch k", "history k", "txn", "lease grant 5", "lease keep-alive 1",
             "lease show 1", "lease list", "lease revoke 1", "lock k", "elect k", "elect k v", "export", "import",
-            f"import --from {DEAD_URL}"]
+            f"import --from {DEAD_URL}", "user add u:p", "user list", "role get r", "auth enable", "auth status"]
 
 
 class Help(Case):
@@ -50,6 +50,7 @@ class Help(Case):
         self.assertEqual(self.complete("metastorectl", "-e", "get", "lease", "k"), ["keep-alive"])
         self.assertEqual(self.complete("metastorectl", "put", "k", "--if"), ["--if-revision", "--if-absent"])
         self.assertEqual(self.complete("metastorectl", "get", "-o", ""), ["table", "json", "raw"])
+        self.assertEqual(self.complete("metastorectl", "role", "grant-permission", "--from-key", "--j"), ["--json"])
         self.assertEqual(self.complete("metastorectl", "lock", "k", "--", "ls", "--"), [])
 
     def test_usage_errors_name_the_problem(self):
@@ -60,7 +61,11 @@ class Help(Case):
             "watch k --": "COMMAND", "history": "KEY", "txn": "empty", "lease": "grant", "lease grant x": "SECONDS",
             "lease show 0": "hexadecimal", "lock ''": "empty", "elect k -- true": "VALUE", "export a b": "PREFIX",
             "import f --from h:1": "--from", "list -e ftp://h": "ftp", "list -e h:1,": "endpoint",
-            "list --cacert nowhere": "nowhere", "list --user x": "PASSWORD", "get" + " k" * 200: "arguments",
+            "list --cacert nowhere": "nowhere", "get" + " k" * 200: "arguments", "list --password x": "--user",
+            "list --user :x": "empty", "list --user x --password-file nowhere": "nowhere", "user add x": "empty",
+            "role add ''": "empty", "role grant-permission r all k": "readwrite", "role revoke-permission r ''": "--prefix",
+            "role grant-permission r read b a": "END", "role revoke-permission r a b --prefix": "END",
+            "role revoke-permission r a --prefix --from-key": "--from-key", "import --from-key": "requires a value",
         }.items():
             self.assertEqual(self.ctl(*shlex.split(line), status=USAGE), "")
             self.assertIn(expected, self.stderr)

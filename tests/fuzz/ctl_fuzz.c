@@ -19,6 +19,7 @@ static void read_line(struct bytes line)
 {
     struct records records = {0};
     struct record record;
+    struct key_range range;
     struct ms_err err;
     json_t *response;
     uint64_t ttl_s;
@@ -27,6 +28,10 @@ static void read_line(struct bytes line)
         (void)records_decode(&records, response, &err);
         (void)records_decode(&records, message_txn_result(response, 0, "response_range"), &err);
         records_fini(&records);
+        (void)key_range_decode(&range, json_array_get(json_object_get(response, "perm"), 0), &err);
+        key_range_fini(&range);
+        (void)message_parse_cancel(response, &err);
+        assert(quote_is_text(bytes_of(err.text)));
         json_decref(response);
     } else {
         assert(quote_is_text(bytes_of(err.text)));

@@ -17,18 +17,67 @@ static int add_positional(struct arguments *arguments, char *arg, struct ms_err 
     return MS_OK;
 }
 
+/* Copies a credential to *out, and erases its password from the original. */
+static int move_credential(struct arguments *arguments, enum option_credential kind, char *text,
+                           char **out, struct ms_err *err)
+{
+    const size_t size_bytes = strlen(text) + 1;
+    char *copy = arguments->credentials + arguments->credentials_bytes;
+    char *password = kind == CREDENTIAL_USER ? strchr(text, ':') : text;
+
+    if (size_bytes > sizeof(arguments->credentials) - arguments->credentials_bytes) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the user names and passwords are too long");
+    }
+    memcpy(copy, text, size_bytes);
+    arguments->credentials_bytes += size_bytes;
+    if (kind != CREDENTIAL_FILE && password != NULL) {
+        explicit_bzero(password, strlen(password));
+    }
+    *out = copy;
+    return MS_OK;
+}
+
+/* Moves the credentials from the environment to the options that the command line did not set. */
+static int take_variables(struct arguments *arguments, struct ms_err *err)
+{
+    for (enum option_id id = 0; id < OPTION_END; id++) {
+        const struct option_row *row = options_row(id);
+        char *text = row->credential != CREDENTIAL_NONE && row->variable != NULL
+                         ? getenv(row->variable)
+                         : NULL;
+        int rc;
+
+        if (text == NULL) {
+            continue;
+        }
+        rc = move_credential(arguments, row->credential, text, &text, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        /* unsetenv() fails only if the name is invalid. */
+        (void)unsetenv(row->variable);
+        if (!arguments_has(arguments, id) && text[0] != '\0') {
+            arguments->text[id] = text;
+        }
+    }
+    return MS_OK;
+}
+
 /*
  * Returns the option named by arg, or OPTION_END if it is unknown. Sets *value to an attached value
  * (as in --name=value or -xvalue), or to NULL. Unlike getopt_long(), this function accepts no
  * abbreviations, because adding an option later could break scripts that use them.
  */
-static enum option_id find_option(const char *arg, const char **value)
+static enum option_id find_option(const char *command, char *arg, char **value)
 {
     const size_t name_bytes = strcspn(arg, "=");
 
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = options_row(id);
 
+        if (row->command != NULL && (command == NULL || strcmp(row->command, command) != 0)) {
+            continue;
+        }
         if (arg[1] == row->letter) {
             *value = arg[2] != '\0' ? arg + 2 : NULL;
             return id;
@@ -44,9 +93,10 @@ static enum option_id find_option(const char *arg, const char **value)
 /* Parses the option at argv[*at]. Advances *at if the value is a separate argument. */
 static int add_option(struct arguments *arguments, char *const argv[], int *at, struct ms_err *err)
 {
-    const char *value = NULL;
-    const enum option_id id = find_option(argv[*at], &value);
+    char *value = NULL;
+    const enum option_id id = find_option(arguments->positional[0], argv[*at], &value);
     bool wants_value;
+    int rc = MS_OK;
 
     if (id == OPTION_END) {
         return ms_err_set(err, MS_EUSAGE, 0, "unknown option %.64s", argv[*at]);
@@ -59,9 +109,12 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
         return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
                           wants_value ? "requires a" : "does not take a");
     }
+    if (value != NULL && options_row(id)->credential != CREDENTIAL_NONE) {
+        rc = move_credential(arguments, options_row(id)->credential, value, &value, err);
+    }
     arguments->given |= OPTION_BIT(id);
     arguments->text[id] = value;
-    return MS_OK;
+    return rc;
 }
 
 int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err)
@@ -78,7 +131,7 @@ int arguments_read(struct arguments *arguments, int argc, char *const argv[], st
             rc = add_positional(arguments, argv[at], err);
         }
     }
-    return rc;
+    return rc == MS_OK ? take_variables(arguments, err) : rc;
 }
 
 static bool find_choice(const struct option_row *row, const char *text, uint64_t *position)
@@ -104,7 +157,7 @@ static int bind_option(struct arguments *arguments, enum option_id id, struct ms
     const char *text = row->default_value;
     uint64_t *number = &arguments->number[id];
 
-    if (arguments_has(arguments, id)) {
+    if (arguments_has(arguments, id) || row->credential != CREDENTIAL_NONE) {
         text = arguments->text[id];
     } else if (inherited != NULL && inherited[0] != '\0') {
         text = inherited;
@@ -147,6 +200,11 @@ static int bind_operands(struct arguments *arguments, struct ms_err *err)
         arguments->operand_count > syntax->operands_max ||
         (arguments->program != NULL && arguments->program[0] == NULL)) {
         return ms_err_set(err, MS_EUSAGE, 0, "usage: metastorectl %s", syntax->usage);
+    }
+    if (syntax->takes_new_user) {
+        char **user = &arguments->positional[name_count];
+
+        return move_credential(arguments, CREDENTIAL_USER, *user, user, err);
     }
     return MS_OK;
 }

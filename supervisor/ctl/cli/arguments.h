@@ -17,6 +17,9 @@
 
 #define ARGUMENTS_MAX 128
 
+/* Limit on the total size of the credentials on the command line and in the environment. */
+#define ARGUMENTS_CREDENTIALS_BYTES 16384
+
 /* The syntax of one command. */
 struct syntax {
     const char *name;
@@ -30,10 +33,12 @@ struct syntax {
      * ordinary operands of the command.
      */
     bool takes_program;
+    bool takes_new_user; /* True if the first operand is NAME or NAME:PASSWORD. */
 };
 
 /*
- * A parsed command line. All strings are borrowed from argv, the environment or the option table.
+ * A parsed command line. All strings are borrowed from argv, the environment or the option table,
+ * except for credentials, which are copied into the struct.
  */
 struct arguments {
     char *positional[ARGUMENTS_MAX + 1]; /* Positional arguments, NULL-terminated. */
@@ -42,6 +47,8 @@ struct arguments {
     uint64_t given;       /* Bit set of the options given on the command line. */
     /* Value of each option as text, or NULL if the option has no value. */
     const char *text[OPTION_END];
+    char credentials[ARGUMENTS_CREDENTIALS_BYTES]; /* Storage for the copied credentials. */
+    size_t credentials_bytes;
 
     /* The following fields are set by arguments_bind(). */
     const struct syntax *syntax;
@@ -57,6 +64,9 @@ struct arguments {
 /*
  * Splits argv into options and positional arguments. Returns MS_EUSAGE for an unknown option, a
  * missing option value or too many arguments.
+ *
+ * Erases passwords from argv, so that other processes cannot read them from /proc. Also removes all
+ * credentials from the environment, so that child processes do not inherit them.
  */
 int arguments_read(struct arguments *arguments, int argc, char *const argv[], struct ms_err *err);
 

@@ -14,7 +14,7 @@
     X(0, MS_OK, "success")                                                             \
     X(1, MS_EIO, "the request was rejected or failed; see the error message")          \
     X(2, MS_EUSAGE, "usage error")                                                     \
-    X(3, MS_ENOENT, "no such key, lease or leader")                                    \
+    X(3, MS_ENOENT, "no such key, lease, leader, user or role")                        \
     X(4, MS_EBUSY, "a condition was false, or the lock is held by another client")     \
     X(5, MS_EUNAVAILABLE, "no node could serve the request; it was not applied")       \
     X(6, MS_ETIMEDOUT, "a write got no response; it may or may not have been applied") \

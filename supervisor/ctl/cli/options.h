@@ -10,6 +10,7 @@
 /* All options, in the order shown in the help. */
 enum option_id {
     OPTION_PREFIX,
+    OPTION_OPEN_ENDED,
     OPTION_EXACT,
     OPTION_REVISION,
     OPTION_SINCE,
@@ -23,12 +24,18 @@ enum option_id {
     OPTION_IF_ABSENT,
     OPTION_WAIT,
     OPTION_FOLLOW,
+    OPTION_DETAIL,
+    OPTION_NO_PASSWORD,
+    OPTION_NEW_PASSWORD,
+    OPTION_INTERACTIVE,
     OPTION_FROM,
     OPTION_FROM_PREFIX,
     OPTION_FROM_CACERT,
     OPTION_FROM_CERT,
     OPTION_FROM_KEY,
     OPTION_FROM_USER,
+    OPTION_FROM_PASSWORD,
+    OPTION_FROM_PASSWORD_FILE,
     OPTION_REPLACE,
     OPTION_ONCE,
     OPTION_DATA_DIR,
@@ -44,6 +51,8 @@ enum option_id {
     OPTION_CERT,
     OPTION_KEY,
     OPTION_USER,
+    OPTION_PASSWORD,
+    OPTION_PASSWORD_FILE,
     OPTION_TIMEOUT,
     OPTION_OUTPUT,
     OPTION_SOCKET,
@@ -61,19 +70,31 @@ _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 /* Options accepted by all data commands (the commands that use the etcd API). */
 #define OPTIONS_DATA                                                                  \
     (OPTION(ENDPOINTS) | OPTION(CACERT) | OPTION(CERT) | OPTION(KEY) | OPTION(USER) | \
-     OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
+     OPTION(PASSWORD) | OPTION(PASSWORD_FILE) | OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
 /* Options accepted by all commands that use the admin socket. */
 #define OPTIONS_NODE (OPTION(SOCKET) | OPTION(JSON))
 /* Options of `import --from`. */
-#define OPTIONS_MIRROR                                                              \
-    (OPTION(FROM) | OPTION(FROM_PREFIX) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) | \
-     OPTION(FROM_KEY) | OPTION(FROM_USER) | OPTION(REPLACE) | OPTION(ONCE))
+#define OPTIONS_MIRROR                                                                           \
+    (OPTION(FROM) | OPTION(FROM_PREFIX) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) |              \
+     OPTION(FROM_KEY) | OPTION(FROM_USER) | OPTION(FROM_PASSWORD) | OPTION(FROM_PASSWORD_FILE) | \
+     OPTION(REPLACE) | OPTION(ONCE))
 
 /* Options listed in the general help instead of under a command. */
 #define OPTIONS_GENERAL (OPTIONS_DATA | OPTION(SOCKET) | OPTION(HELP) | OPTION(VERSION))
 
 /* Upper limit for durations in seconds, chosen so that the value in nanoseconds fits in 63 bits. */
 #define OPTION_SECONDS_MAX UINT64_C(9000000000)
+
+/*
+ * The kind of credential that an option holds. The parser erases passwords from the command line,
+ * and removes the variables of all credentials from the environment.
+ */
+enum option_credential {
+    CREDENTIAL_NONE,
+    CREDENTIAL_USER, /* NAME or NAME:PASSWORD */
+    CREDENTIAL_PASSWORD,
+    CREDENTIAL_FILE, /* The path of a file that contains a password. */
+};
 
 struct option_row {
     const char *flag; /* Long name, including the leading dashes. */
@@ -93,6 +114,12 @@ struct option_row {
     uint64_t min;
     uint64_t max;      /* Largest allowed number, or 0 if the value is not numeric. */
     uint64_t excludes; /* Set of options that cannot be combined with this option. */
+    enum option_credential credential;
+    /*
+     * If not NULL, this row applies only after the name of this command. It then takes precedence
+     * over a later row with the same flag.
+     */
+    const char *command;
 };
 
 /* Returns the table row for id, which must not be OPTION_END. */

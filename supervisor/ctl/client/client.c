@@ -22,6 +22,9 @@
 #define ROUND_PAUSE_MS 50
 #define PATH_BYTES_MAX 64
 
+/* Maximum number of times that a call is sent to one node while the node rejects the token. */
+#define TOKEN_ATTEMPTS_MAX 3
+
 /* A cheap linearizable read of the key "health", which etcdctl also uses for its health check. */
 #define PROBE "{\"key\":\"aGVhbHRo\",\"count_only\":true}"
 
@@ -115,9 +118,7 @@ int client_init(struct client *client, const struct client_options *options, str
             return ms_err_set(err, MS_EUSAGE, errno, "cannot read %s", files[i]);
         }
     }
-    if (options->user != NULL && strchr(options->user, ':') == NULL) {
-        return ms_err_set(err, MS_EUSAGE, 0, "the user must be given as NAME:PASSWORD");
-    }
+    client->needs_login = options->user != NULL;
     rc = add_endpoint(client, options->endpoints, err);
     for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
         rc = add_endpoint(client, ++at, err);
@@ -186,14 +187,14 @@ static int exchange(struct client *client, const struct call *call, struct ms_in
     return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
 }
 
-static int log_in(struct client *client, struct ms_instant until, struct ms_err *err)
+/* Gets a new token. If authentication is disabled, the client continues without a token. */
+static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
+                  struct ms_err *err)
 {
-    const char *user = client->options.user;
-    const size_t name_bytes = strcspn(user, ":");
     json_t *request =
-        json_pack("{ss% ss}", "name", user, name_bytes, "password", user + name_bytes + 1);
+        json_pack("{ss ss}", "name", client->options.user, "password", client->options.password);
     char *body = json_dumps(request, JSON_COMPACT);
-    const struct call call = {.kind = CLIENT_IDEMPOTENT, .path = "auth/authenticate", .body = body};
+    const struct call call = {.kind = kind, .path = "auth/authenticate", .body = body};
     json_t *response = NULL;
     const char *token;
     int rc;
@@ -211,10 +212,28 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
         client->authorization = NULL;
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
+    if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
+        rc = MS_OK;
+    }
+    client->needs_login = rc != MS_OK;
     json_decref(response);
     free(body);
     json_decref(request);
     return rc;
+}
+
+bool client_handle_denial(struct client *client, struct ms_err *err)
+{
+    if (client->options.user == NULL) {
+        if (message_error_has(err, "user name is empty")) {
+            (void)ms_err_set(err, MS_EPERM, 0, "%s requires authentication; specify a user with %s",
+                             client->endpoints[client->current], client->options.user_option);
+        }
+        return false;
+    }
+    client->needs_login |=
+        client->authorization == NULL || !message_error_has(err, "permission denied");
+    return client->needs_login;
 }
 
 /*
@@ -224,29 +243,45 @@ static int log_in(struct client *client, struct ms_instant until, struct ms_err 
 static int call_node(struct client *client, const struct call *call, struct ms_instant until,
                      json_t **response, struct ms_err *err)
 {
-    int rc = exchange(client, call, until, response, err);
+    const enum client_call login_kind = call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind;
+    unsigned attempts = 0;
+    int rc;
 
-    if (rc == MS_EPERM && client->options.user != NULL) {
-        rc = log_in(client, until, err);
+    do {
+        rc = client->needs_login ? log_in(client, login_kind, until, err) : MS_OK;
         if (rc == MS_OK) {
             rc = exchange(client, call, until, response, err);
         }
-    }
+    } while (rc == MS_EPERM && client_handle_denial(client, err) &&
+             ++attempts < TOKEN_ATTEMPTS_MAX);
     client->endpoint_verified |= rc == MS_OK && call->kind != CLIENT_LOCAL;
     return rc;
 }
 
-static const struct call probe = {.kind = CLIENT_IDEMPOTENT, .path = "kv/range", .body = PROBE};
+/*
+ * Returns the linearizable read that checks a node. A user may not be allowed to read the key that
+ * PROBE names, but every user may list the members.
+ */
+static const struct call *probe_of(const struct client *client)
+{
+    static const struct call read = {.kind = CLIENT_IDEMPOTENT, .path = "kv/range", .body = PROBE};
+    static const struct call list = {.kind = CLIENT_IDEMPOTENT,
+                                     .path = "cluster/member/list",
+                                     .body = "{\"linearizable\":true}"};
+
+    return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
+}
 
 static int verify_endpoint(struct client *client, struct ms_instant until, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client->endpoint_verified ? MS_OK : call_node(client, &probe, until, &response, err);
+    int rc = client->endpoint_verified ? MS_OK
+                                       : call_node(client, probe_of(client), until, &response, err);
 
     json_decref(response);
     /*
-     * The user may lack permission to read the key used for the health check. That still counts as
-     * success, because the node responded.
+     * The node may deny the health check to this client. That still counts as success, because the
+     * node responded.
      */
     return rc == MS_EPERM ? MS_OK : rc;
 }
@@ -337,7 +372,7 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
 int client_find_node(struct client *client, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = call_cluster(client, &probe, &response, err);
+    int rc = call_cluster(client, probe_of(client), &response, err);
 
     json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc;

@@ -7,6 +7,9 @@
  * A write is retried only if it was certainly not applied. A write sent to a hung or partitioned
  * node has an unknown outcome, so it cannot be retried. To avoid such nodes, the client first
  * checks a node with a linearizable read before it sends writes there.
+ *
+ * A client that has a user logs in before its first request, and again whenever the server rejects
+ * its token. It uses tokens because etcd does not accept HTTP Basic authentication.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_CLIENT_H
@@ -28,8 +31,10 @@
 struct client_options {
     const char *endpoints; /* Comma-separated list of [http[s]://]HOST[:PORT]. */
     struct http_client_tls tls;
-    const char *user;    /* NAME:PASSWORD, or NULL. */
-    uint64_t timeout_ms; /* Time limit for one call, including retries. */
+    const char *user; /* The user to log in as, or NULL. */
+    const char *password;
+    const char *user_option; /* The command-line option that sets `user`, for error messages. */
+    uint64_t timeout_ms;     /* Time limit for one call, including retries. */
 };
 
 enum client_call {
@@ -58,6 +63,7 @@ struct client {
      * once and then gives up.
      */
     bool has_reached_node;
+    bool needs_login;    /* True if the client must log in before its next request. */
     char *authorization; /* The Authorization header, set after a login. */
     struct http_client *http;
 };
@@ -96,6 +102,13 @@ int client_find_node(struct client *client, struct ms_err *err);
  */
 int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
                         const char *body, struct ms_err *err);
+
+/*
+ * Handles an MS_EPERM error from the server. Returns true if a new login may help, for example
+ * because the token has expired. The next call then logs in first. If the server requires a user
+ * and the client has none, adds advice to err.
+ */
+bool client_handle_denial(struct client *client, struct ms_err *err);
 
 /* Switches to the next endpoint. */
 void client_next_endpoint(struct client *client);

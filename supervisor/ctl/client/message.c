@@ -39,6 +39,8 @@ static const struct {
     {"compacted", CODE_OUT_OF_RANGE, MS_ECOMPACTED},
     {"lease not found", CODE_NOT_FOUND, MS_ENOENT},
     {"lease already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
+    {"name not found", CODE_FAILED_PRECONDITION, MS_ENOENT},
+    {"name already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
     {"user name is empty", CODE_INVALID_ARGUMENT, MS_EPERM},
     {"revision of auth store", CODE_INVALID_ARGUMENT, MS_EPERM},
     {"", CODE_PERMISSION_DENIED, MS_EPERM},
@@ -159,6 +161,30 @@ static int parse_error(const json_t *response, struct bytes text, struct ms_err 
         }
     }
     return message_quote(bytes_of(server_text), MS_EUNAVAILABLE, err);
+}
+
+int message_parse_cancel(const json_t *response, struct ms_err *err)
+{
+    static const char separator[] = " desc = ";
+    static const char *const access_errors[] = {"permission denied", "user name is empty",
+                                                "invalid auth token", "revision of auth store"};
+    const char *reason = json_string_value(json_object_get(response, "cancel_reason"));
+    const char *description = strstr(bytes_of(reason).data, separator);
+    int status = MS_EINVAL;
+
+    if (reason == NULL) {
+        return ms_err_set(err, status, 0, "the watch was canceled");
+    }
+    for (size_t i = 0; i < sizeof(access_errors) / sizeof(access_errors[0]); i++) {
+        status = strstr(reason, access_errors[i]) != NULL ? MS_EPERM : status;
+    }
+    return message_quote(bytes_of(description != NULL ? description + strlen(separator) : reason),
+                         status, err);
+}
+
+bool message_error_has(const struct ms_err *err, const char *text)
+{
+    return strstr(err->text, text) != NULL;
 }
 
 int message_parse(struct bytes text, json_t **out, struct ms_err *err)

@@ -47,13 +47,25 @@ json_t *message_compare_revision(struct bytes key, uint64_t revision);
  *   MS_EDROPPED      Not applied. Safe to retry on any node.
  *   MS_EUNAVAILABLE  The node is unavailable or the response is invalid. Outcome unknown.
  *   MS_EPERM         Authentication failed or permission was denied.
- *   MS_ENOENT        The lease does not exist.
- *   MS_EEXIST        The lease already exists.
+ *   MS_ENOENT        The lease, user or role does not exist.
+ *   MS_EEXIST        The lease, user or role already exists.
  *   MS_ECOMPACTED    The revision has been compacted.
  *   MS_ERANGE        The response would be too large.
  *   MS_EINVAL        Any other rejection.
  */
 int message_parse(struct bytes text, json_t **out, struct ms_err *err);
+
+/*
+ * Stores the reason why the server canceled a watch in err. Returns MS_EPERM if authentication
+ * failed or permission was denied, and MS_EINVAL otherwise.
+ */
+int message_parse_cancel(const json_t *response, struct ms_err *err);
+
+/*
+ * Returns true if the server's message in err contains `text`. etcd uses the same code for many
+ * errors, so only their messages tell them apart.
+ */
+bool message_error_has(const struct ms_err *err, const char *text);
 
 /*
  * Stores a server's message in err, truncated and with unprintable bytes replaced. Returns status.

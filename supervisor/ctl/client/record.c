@@ -96,6 +96,26 @@ void record_fini(struct record *record)
     free((void *)record->value.data);
 }
 
+int key_range_decode(struct key_range *range, const json_t *object, struct ms_err *err)
+{
+    int rc;
+
+    *range = (struct key_range){.key.data = NULL};
+    rc = copy_string(json_object_get(object, "key"), true, &range->key);
+    if (rc == MS_OK) {
+        rc = copy_string(json_object_get(object, "range_end"), true, &range->end);
+    }
+    return rc == MS_OK
+               ? MS_OK
+               : ms_err_set(err, rc, 0, "cannot decode a key range: %s", ms_status_text(rc));
+}
+
+void key_range_fini(struct key_range *range)
+{
+    free((void *)range->key.data);
+    free((void *)range->end.data);
+}
+
 /* ---- user-facing format ---------------------------------------------------------------------- */
 
 struct field {
@@ -105,6 +125,7 @@ struct field {
 
 static const struct field key_field = {"key", "key_base64"};
 static const struct field value_field = {"value", "value_base64"};
+static const struct field end_field = {"range_end", "range_end_base64"};
 
 static json_t *with_field(json_t *object, const struct field *field, struct bytes bytes)
 {
@@ -132,6 +153,13 @@ json_t *record_to_json(const struct record *record, bool with_value)
     object = with_number(object, "version", record->version);
     return record->lease != 0 ? message_with(object, "lease", record_lease_to_json(record->lease))
                               : object;
+}
+
+json_t *key_range_to_json(const struct key_range *range)
+{
+    json_t *object = with_field(json_object(), &key_field, range->key);
+
+    return range->end.len_bytes > 0 ? with_field(object, &end_field, range->end) : object;
 }
 
 static int parse_field(const json_t *object, const struct field *field, struct bytes *out,

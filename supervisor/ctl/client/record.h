@@ -68,4 +68,22 @@ json_t *record_lease_to_json(uint64_t lease);
 /* Parses a hexadecimal lease id. Returns false if text is invalid or the id is 0. */
 bool record_lease_parse(struct bytes text, uint64_t *out);
 
+/* The keys that a permission covers. An empty `end` means a single key, and "\0" means no end. */
+struct key_range {
+    struct bytes key;
+    struct bytes end;
+};
+
+/*
+ * Decodes the members "key" and "range_end" of a JSON object. Returns MS_EPROTO or MS_ENOMEM on
+ * failure. Call key_range_fini() even after an error.
+ */
+int key_range_decode(struct key_range *range, const json_t *object, struct ms_err *err);
+
+/* Frees the memory of a decoded range. */
+void key_range_fini(struct key_range *range);
+
+/* Returns the range in the user-facing JSON format, or NULL if out of memory. */
+json_t *key_range_to_json(const struct key_range *range);
+
 #endif

@@ -99,10 +99,7 @@ static int handle_message(struct client_watcher *watcher, const json_t *message,
                           watcher->next_revision, watcher->compact_revision);
     }
     if (message_is(message, "canceled")) {
-        const char *why = json_string_value(json_object_get(message, "cancel_reason"));
-
-        return message_quote(bytes_of(why != NULL ? why : "the watch was canceled"), MS_EINVAL,
-                             err);
+        return message_parse_cancel(message, err);
     }
     if (message_is(message, "created")) {
         watcher->failures = 0;
@@ -156,6 +153,14 @@ static int receive(struct client_watcher *watcher, struct ms_instant until, stru
         rc = handle_message(watcher, message, err);
     }
     json_decref(message);
+    if (rc == MS_EPERM) {
+        /* Resume on the same node after a new login. */
+        watcher->is_open = false;
+        if (client_handle_denial(watcher->client, err) && ++watcher->failures < FAILURES_MAX) {
+            return MS_EAGAIN;
+        }
+        watcher->failures = 0;
+    }
     return rc == MS_EUNAVAILABLE || rc == MS_EDROPPED ? on_broken(watcher, err) : rc;
 }
 

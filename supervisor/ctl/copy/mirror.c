@@ -15,6 +15,7 @@
 
 #include "common/clock.h"
 #include "common/file.h"
+#include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/scan.h"
@@ -396,12 +397,16 @@ static int copy_and_follow(struct mirror *mirror, struct ms_err *err)
 int ctl_mirror(struct command_context *ctx, struct ms_err *err)
 {
     const char *const *text = ctx->arguments->text;
+    struct credentials credentials;
+    int rc = credentials_load(&credentials, ctx->arguments, CREDENTIALS_OF_SOURCE, err);
     const struct client_options options = {
         .endpoints = text[OPTION_FROM],
         .tls = {.cacert = text[OPTION_FROM_CACERT],
                 .cert = text[OPTION_FROM_CERT],
                 .key = text[OPTION_FROM_KEY]},
-        .user = text[OPTION_FROM_USER],
+        .user = credentials.is_set ? credentials.user : NULL,
+        .password = credentials.password,
+        .user_option = options_row(OPTION_FROM_USER)->flag,
         .timeout_ms = ctx->client.options.timeout_ms,
     };
     struct mirror mirror = {
@@ -411,8 +416,10 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
         .leases = {.target = &ctx->client, .source = &mirror.source},
         .signal_fd = -1,
     };
-    int rc = client_init(&mirror.source, &options, err);
 
+    if (rc == MS_OK) {
+        rc = client_init(&mirror.source, &options, err);
+    }
     if (rc == MS_OK) {
         rc = check_target(&mirror, err);
     }

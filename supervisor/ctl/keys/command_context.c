@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/exits.h"
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/ctl/client/message.h"
@@ -45,10 +46,12 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
 {
     const char *const *text = arguments->text;
     char local[LOCAL_ENDPOINTS_BYTES] = "";
-    const struct client_options options = {
+    struct credentials credentials = {.is_set = false};
+    struct client_options options = {
         .endpoints = text[OPTION_ENDPOINTS] != NULL ? text[OPTION_ENDPOINTS] : local,
         .tls = {.cacert = text[OPTION_CACERT], .cert = text[OPTION_CERT], .key = text[OPTION_KEY]},
-        .user = text[OPTION_USER],
+        .password = credentials.password,
+        .user_option = options_row(OPTION_USER)->flag,
         .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
     };
     struct command_context ctx = {.arguments = arguments};
@@ -60,6 +63,10 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
     progress_begin(&ctx.progress);
     if (rc == MS_OK) {
+        rc = credentials_load(&credentials, arguments, CREDENTIALS_OF_ENDPOINTS, &err);
+    }
+    if (rc == MS_OK) {
+        options.user = credentials.is_set ? credentials.user : NULL;
         rc = client_init(&ctx.client, &options, &err);
     }
     if (rc == MS_OK) {

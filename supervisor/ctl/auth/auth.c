@@ -1,0 +1,160 @@
+/*
+ * The `metastorectl auth` subcommands, and the helpers for the `user` and `role` subcommands.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/utf8.h"
+#include "supervisor/ctl/auth/commands.h"
+#include "supervisor/ctl/auth/private.h"
+#include "supervisor/ctl/client/message.h"
+#include "supervisor/ctl/keys/quote.h"
+
+#define ROOT "root"
+
+int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct bytes name = bytes_of(ctx->arguments->operands[i]);
+
+        if (name.len_bytes == 0 || !ms_utf8_is_valid((const uint8_t *)name.data, name.len_bytes)) {
+            return ms_err_set(
+                err, MS_EUSAGE, 0,
+                "the name of a user or role must be UTF-8 text and must not be empty");
+        }
+    }
+    return MS_OK;
+}
+
+static int print_result(struct command_context *ctx, const char *sentence,
+                        const struct bytes *names, struct ms_err *err)
+{
+    char *text = NULL;
+    size_t text_bytes;
+    FILE *out = open_memstream(&text, &text_bytes);
+
+    for (const char *at = sentence; out != NULL && *at != '\0'; at++) {
+        if (*at == '%') {
+            (void)quote_print(out, *names++);
+        } else {
+            (void)fputc(*at, out);
+        }
+    }
+    if (out == NULL || fclose(out) != 0) {
+        free(text);
+        return ms_err_set(err, MS_ENOMEM, 0, "the change was applied, but memory ran out");
+    }
+    if (ctx->output.format == OUTPUT_JSON) {
+        output_json(&ctx->output, json_pack("{ss}", "result", text));
+    } else {
+        (void)puts(text);
+    }
+    free(text);
+    return MS_OK;
+}
+
+int auth_change(struct command_context *ctx, const char *path, json_t *request,
+                const char *sentence, const struct bytes *names, struct ms_err *err)
+{
+    const int rc = client_call(&ctx->client, CLIENT_ONCE, path, request, NULL, err);
+
+    return rc == MS_OK ? print_result(ctx, sentence, names, err) : rc;
+}
+
+int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
+{
+    const bool is_user = strcmp(kind, "user") == 0;
+    json_t *response = NULL;
+    const int rc =
+        client_call(&ctx->client, CLIENT_IDEMPOTENT, is_user ? "auth/user/list" : "auth/role/list",
+                    json_object(), &response, err);
+    const json_t *names = json_object_get(response, is_user ? "users" : "roles");
+
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const struct bytes name = bytes_of(json_string_value(json_array_get(names, i)));
+
+        switch (ctx->output.format) {
+        case OUTPUT_JSON:
+            output_json(&ctx->output, json_pack("{ss}", kind, name.data));
+            break;
+        case OUTPUT_RAW:
+            (void)puts(name.data);
+            break;
+        case OUTPUT_TABLE:
+            (void)quote_print(stdout, name);
+            (void)putchar('\n');
+            break;
+        }
+    }
+    json_decref(response);
+    return rc;
+}
+
+static int grant_root_role(struct client *client, struct ms_err *err)
+{
+    int rc = client_call(client, CLIENT_IDEMPOTENT, "auth/role/add",
+                         json_pack("{ss}", "name", ROOT), NULL, err);
+
+    if (rc != MS_OK && rc != MS_EEXIST) {
+        return rc;
+    }
+    return client_call(client, CLIENT_IDEMPOTENT, "auth/user/grant",
+                       json_pack("{ss ss}", "user", ROOT, "role", ROOT), NULL, err);
+}
+
+static int enable(struct command_context *ctx, struct ms_err *err)
+{
+    return auth_change(ctx, "auth/enable", json_object(), "Authentication Enabled", NULL, err);
+}
+
+int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
+{
+    int rc = enable(ctx, err);
+
+    if (rc == MS_EINVAL && message_error_has(err, "root user does not exist")) {
+        return ms_err_set(err, rc, 0,
+                          "root user does not exist; create it with 'metastorectl user add root'");
+    }
+    if (rc == MS_EINVAL && message_error_has(err, "does not have root role")) {
+        rc = grant_root_role(&ctx->client, err);
+        if (rc == MS_OK) {
+            rc = enable(ctx, err);
+        }
+    }
+    return rc;
+}
+
+int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)
+{
+    return auth_change(ctx, "auth/disable", json_object(), "Authentication Disabled", NULL, err);
+}
+
+int ctl_auth_status(struct command_context *ctx, struct ms_err *err)
+{
+    json_t *response = NULL;
+    const int rc =
+        client_call(&ctx->client, CLIENT_IDEMPOTENT, "auth/status", json_object(), &response, err);
+    const bool is_enabled = message_is(response, "enabled");
+    const char *state = is_enabled ? "true" : "false";
+    const uint64_t revision = message_get(response, "authRevision");
+
+    json_decref(response);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    switch (ctx->output.format) {
+    case OUTPUT_JSON:
+        output_json(&ctx->output, json_pack("{sb so}", "enabled", is_enabled, "auth_revision",
+                                            message_number(revision)));
+        break;
+    case OUTPUT_RAW:
+        (void)puts(state);
+        break;
+    case OUTPUT_TABLE:
+        (void)printf("Authentication Status: %s\nAuthRevision: %" PRIu64 "\n", state, revision);
+        break;
+    }
+    return MS_OK;
+}

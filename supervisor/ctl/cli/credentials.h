@@ -1,0 +1,45 @@
+/*
+ * Reads user names and passwords from the options, a file, standard input or the terminal.
+ *
+ * Once a password has been read, the process no longer writes core dumps, and other processes of
+ * the same user can no longer read its memory.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_CLI_CREDENTIALS_H
+#define METASTORE_SUPERVISOR_CTL_CLI_CREDENTIALS_H
+
+#include <stdbool.h>
+
+#include "common/err.h"
+#include "supervisor/ctl/cli/arguments.h"
+
+/* Size limit for a user name or a password, including the terminating NUL. */
+#define CREDENTIALS_TEXT_BYTES 4096
+
+struct credentials {
+    bool is_set; /* False if no user was given. */
+    char user[CREDENTIALS_TEXT_BYTES];
+    char password[CREDENTIALS_TEXT_BYTES];
+};
+
+enum credentials_purpose {
+    CREDENTIALS_OF_ENDPOINTS, /* --user and its password options */
+    CREDENTIALS_OF_SOURCE,    /* --from-user and its password options */
+};
+
+/*
+ * Gets the credentials for a login. The password comes from the first of these that is given: the
+ * password options on the command line, NAME:PASSWORD, the password variable, the password file
+ * variable, or a prompt. Returns MS_EUSAGE if the password is missing or cannot be read.
+ */
+int credentials_load(struct credentials *out, const struct arguments *arguments,
+                     enum credentials_purpose purpose, struct ms_err *err);
+
+/*
+ * Gets the user that the first operand names, and a new password for that user. The password comes
+ * from the command line, from a prompt with confirmation, or from the next line of standard input.
+ * It is empty only with --no-password. Returns MS_EUSAGE if the password is missing or invalid.
+ */
+int credentials_load_new(struct credentials *out, const struct arguments *arguments,
+                         struct ms_err *err);
+
+#endif

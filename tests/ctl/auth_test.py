@@ -1,0 +1,132 @@
+"""Tests of the commands for users and roles, and of logging in."""
+import os
+import pty
+import select
+import shlex
+import signal
+import subprocess
+import termios
+
+from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process
+
+ROOT = "--user=root:rootpw"
+
+
+class Auth(NodeCase):
+    def run_lines(self, *lines):
+        return "".join(self.ctl(ROOT, *shlex.split(line)) for line in lines)
+
+    def enable(self):
+        """Enables authentication, with a user alice who may use only the keys under /app/."""
+        self.run_lines("user add root:rootpw", "user add alice:s3cret", "role add app",
+                       "role grant-permission app readwrite /app/ --prefix", "user grant-role alice app", "auth enable")
+
+    def prompted(self, args, *replies):
+        """Runs a command on a terminal, and reacts to each prompt with a line or a signal."""
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, ours)
+        self.addCleanup(os.close, theirs)
+        process = self.enterContext(Process((CTL, *args), stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs,
+                                            env=self.env))
+        self.addCleanup(process.kill)
+        shown = b""
+        for count, reply in enumerate(replies, 1):
+            while shown.count(b": ") < count:
+                self.assertTrue(select.select([ours], [], [], TIMEOUT_S)[0], shown)
+                shown += os.read(ours, 4096)
+            self.assertFalse(termios.tcgetattr(theirs)[3] & termios.ECHO)
+            if isinstance(reply, str):
+                os.write(ours, reply.encode() + b"\n")
+            else:
+                process.send_signal(reply)
+        status = process.status()
+        self.assertTrue(termios.tcgetattr(theirs)[3] & termios.ECHO)
+        return status
+
+    def test_users_and_roles_are_managed_as_with_etcdctl(self):
+        self.ctl("auth", "enable", status=FAILED)
+        self.assertIn("user add root", self.stderr)
+        self.assertEqual(self.raw("auth", "status"), "false")
+        self.assertEqual(self.ctl("user", "add", "root", stdin="rootpw\n"), "User root created\n")
+        self.assertEqual(self.run_lines(
+            "user add bot --no-password", "role add app", "role grant-permission app readwrite /app/ --prefix",
+            "role grant-permission app READ a c", "role grant-permission app write --from-key x",
+            "role grant-permission app read k", "user grant-role bot app", "auth enable", "user get root",
+            "user get bot --detail", "user list", "role list",
+        ).split("\n"), [
+            "User bot created", "Role app created", *["Role app updated"] * 4, "Role app is granted to user bot",
+            "Authentication Enabled", "User: root", "Roles: root", "User: bot", "", "Role app",
+            "KV Read:", "\t[/app/, /app0) (prefix /app/)", "\t[a, c)", "\tk",
+            "KV Write:", "\t[/app/, /app0) (prefix /app/)", "\t[x, <open ended>", "bot", "root", "app", "root", "",
+        ])
+        self.assertTrue(self.json(ROOT, "auth", "status")[0]["enabled"])
+        self.assertEqual(self.run_lines(
+            "role revoke-permission app k", "role revoke-permission app /app/ --prefix",
+            "role revoke-permission app x --from-key",
+        ).split("\n"), [
+            "Permission of key k is revoked from role app", "Permission of range [/app/, /app0) is revoked from role app",
+            "Permission of range [x, <open ended> is revoked from role app", "",
+        ])
+        self.run_lines("role grant-permission app write '' --prefix")
+        self.assertEqual(self.json(ROOT, "user", "get", "bot", "--detail"), [
+            {"user": "bot", "roles": ["app"]},
+            {"role": "app", "permissions": [{"type": "write", "key_base64": "AA==", "range_end_base64": "AA=="},
+                                            {"type": "read", "key": "a", "range_end": "c"}]},
+        ])
+        self.ctl(ROOT, "role", "add", "app", status=FAILED)
+        self.ctl(ROOT, "user", "get", "nobody", status=NOT_FOUND)
+        self.assertEqual(self.run_lines("user revoke-role bot app", "role delete app", "user delete bot", "auth disable"),
+                         "Role app is revoked from user bot\nRole app deleted\nUser bot deleted\nAuthentication Disabled\n")
+        self.assertEqual(self.json("user", "list"), [{"user": "root"}])
+
+    def test_password_comes_from_an_option_a_variable_a_file_or_a_prompt(self):
+        self.enable()
+        with open(f"{self.dir}/password", "w") as file:
+            file.write("s3cret\r\nignored\n")
+        self.ctl("put", "/app/k", "--user=alice", "--password-file=-", stdin="s3cret\nvalue")
+        self.assertEqual(self.raw("get", "/app/k", "--user=alice", "--password=s3cret"), "value")
+        self.ctl("get", "/app/k", METASTORE_CLIENT_USER="alice", METASTORE_CLIENT_PASSWORD_FILE="password")
+        self.ctl("get", "/app/k", "--user=alice", "--password-file=password", METASTORE_CLIENT_PASSWORD="wrong")
+        for args, expected in {"": "--user", "--user=alice:s3cret": "permission denied",
+                               "--user=nobody:x": "authentication failed"}.items():
+            self.ctl("put", "/other", "v", *args.split(), status=FAILED)
+            self.assertIn(expected, self.stderr)
+
+        self.assertEqual(self.prompted(["user", "passwd", "alice", "--user=root"], "rootpw", "new", "new"), 0)
+        self.assertEqual(self.prompted(["user", "passwd", "alice", ROOT], "one", "other"), FAILED)
+        self.assertEqual(self.prompted(["get", "/app/k", "--user=alice"], signal.SIGTERM), -signal.SIGTERM)
+        self.ctl("get", "/app/k", "--user=alice:new")
+        self.execute("setsid", "-w", CTL, "put", "/app/k", "--user=alice", stdin="new\n", status=USAGE)
+        self.assertIn("--password-file", self.stderr)
+
+    def test_long_commands_hide_the_password_and_survive_the_end_of_their_token(self):
+        self.enable()
+        watch = self.spawn(CTL, "watch", "/app/k", "--since=1", "-oraw", "--user", "alice:s3cret")
+        holder = self.spawn(CTL, "lock", "/app/lock", "--user=alice", "--password=s3cret", "--",
+                            "sh", "-c", "echo $(env | grep -c -e s3cret -e _PASSWORD); read line",
+                            METASTORE_CLIENT_PASSWORD="s3cret", METASTORE_FROM_USER="alice:s3cret")
+        self.assertEqual(holder.line(), "0")
+        self.run_lines("put /app/k 1")
+        self.assertEqual(watch.line(), "1")
+        for process in (watch, holder):
+            with open(f"/proc/{process.pid}/cmdline") as file:
+                self.assertNotIn("s3cret", file.read())
+
+        self.run_lines("user passwd alice --new-user-password=s3cret", "put /app/k 2")
+        self.assertEqual(watch.line(), "2")
+        holder.stdin.write(b"\n")
+        self.assertEqual(holder.status(), 0)
+        self.assertEqual(self.raw(ROOT, "list"), "/app/k")
+        self.run_lines("user revoke-role alice app")
+        self.assertEqual(watch.status(), FAILED)
+
+    def test_source_and_target_of_an_import_have_their_own_credentials(self):
+        self.enable()
+        self.run_lines("put /app/k v")
+        self.start_cluster(1)
+        self.run_lines("user add root:rootpw", "auth enable")
+        args = ("import", "--from", self.node.url, "--from-prefix=/app/", "--once", "--user=root", "--password-file=-")
+        self.ctl(*args, stdin="rootpw\n", status=FAILED)
+        self.assertIn("--from-user", self.stderr)
+        self.ctl(*args, "--from-user=alice", "--from-password-file=-", stdin="rootpw\ns3cret\n")
+        self.assertEqual(self.raw(ROOT, "get", "/app/k"), "v")
