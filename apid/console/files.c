@@ -9,6 +9,7 @@
     X(icon, svg, SVG)       \
     X(base, css, CSS)       \
     X(screens, css, CSS)    \
+    X(access, js, SCRIPT)   \
     X(api, js, SCRIPT)      \
     X(app, js, SCRIPT)      \
     X(bytes, js, SCRIPT)    \
@@ -20,12 +21,15 @@
     X(format, js, SCRIPT)   \
     X(history, js, SCRIPT)  \
     X(keys, js, SCRIPT)     \
+    X(login, js, SCRIPT)    \
     X(metrics, js, SCRIPT)  \
     X(monitor, js, SCRIPT)  \
     X(overview, js, SCRIPT) \
     X(plot, js, SCRIPT)     \
+    X(session, js, SCRIPT)  \
     X(store, js, SCRIPT)    \
     X(tree, js, SCRIPT)     \
+    X(users, js, SCRIPT)    \
     X(widgets, js, SCRIPT)
 
 /* clang-format off */

@@ -87,6 +87,11 @@ class Node {
         return JSON.parse(stdout);
     }
 
+    /** Runs a data command of metastorectl against this node. Rejects if the command fails. */
+    ctl(...args) {
+        return run(process.env.MS_CTL, ['--endpoints', this.url, ...args]);
+    }
+
     async killWorker(name) {
         const {pid} = (await this.status()).workers.find((worker) => worker.name === name);
 

@@ -1,6 +1,9 @@
 /*
  * HTTP access to the node. All requests go to the public API of the origin that served the page.
+ *
+ * If the node requires a login, a request waits until the user has logged in and is then sent again.
  */
+import {session} from './session.js';
 
 /** Longer than the node's default request timeout, so that the node's own error arrives first. */
 const DEADLINE_MS = 15000;
@@ -11,6 +14,37 @@ export class ServerError extends Error {
         super(`Server error: ${text.replace(/^etcdserver: (mvcc: )?/, '')}.`);
         this.isCompacted = text.includes('compacted');
     }
+}
+
+/** The user lacks a permission. The message names what the call at path requires. */
+class DeniedError extends ServerError {
+    isDenied = true;
+
+    constructor(path) {
+        const who = session.token ? `The user ${session.user}` : 'Your user';
+        const lack = {
+            'kv/range': 'may not read this data',
+            'watch': 'may not read this data',
+            'kv/txn': 'needs read and write permission for this key and the other keys of its lease',
+            'lease/revoke': 'may not write all keys of this lease',
+        }[path] ?? 'needs the root role for this';
+
+        super('permission denied');
+        this.message = `Permission denied. ${who} ${lack}.`;
+    }
+}
+
+/** The node rejected the token, or requires one. */
+class TokenError extends ServerError {}
+
+function errorOf(text, path, token) {
+    if (text.includes('permission denied')) {
+        session.dispatchEvent(new Event('denied'));
+        return new DeniedError(path);
+    }
+    const needsLogin = text.includes(token ? 'invalid auth token' : 'user name is empty');
+
+    return needsLogin ? new TokenError(text) : new ServerError(text);
 }
 
 /** The node did not respond, or the response was cut off. */
@@ -31,21 +65,23 @@ function rethrow(error) {
     throw isAbort(error) ? error : new NetworkError(error);
 }
 
-async function send(path, options) {
+async function send(path, options, toError = (text) => new ServerError(text)) {
     /* Use a relative URL, so that a proxy can serve the node under a path prefix. */
     const response = await fetch(`..${path}`, {cache: 'no-store', ...options}).catch(rethrow);
 
     if (response.ok) return response;
     if (response.status === 413) throw new ServerError('the request is too large');
-    throw new ServerError((await response.json().catch(rethrow)).error);
+    const {error} = await response.json().catch(rethrow);
+
+    throw response.status === 401 ? new TokenError(error) : toError(error);
 }
 
-const post = (path, messages, signal) => send(`/v3/${path}`, {
+const post = (path, messages, token, signal) => send(`/v3/${path}`, {
     method: 'POST',
-    headers: {'Content-Type': 'application/json'},
+    headers: {'Content-Type': 'application/json', ...token && {Authorization: `Bearer ${token}`}},
     body: messages.map((message) => JSON.stringify(message)).join('\n'),
     signal,
-});
+}, (text) => errorOf(text, path, token));
 
 function withDeadline({signal, deadlineMs = DEADLINE_MS} = {}) {
     const deadline = AbortSignal.timeout(deadlineMs);
@@ -60,13 +96,35 @@ export async function getText(path, limits) {
 
 /** Calls the v3 API. Responses omit zero values and encode numbers as strings. */
 export async function call(path, message = {}, limits = {}) {
-    return (await post(path, [message], withDeadline(limits))).json().catch(rethrow);
+    for (;;) {
+        const {token} = session;
+
+        try {
+            const response = await post(path, [message], token, withDeadline(limits));
+
+            return await response.json().catch(rethrow);
+        } catch (error) {
+            if (!(error instanceof TokenError)) throw error;
+            await session.renew(token);
+        }
+    }
 }
 
-/** Yields the responses of a streaming call. Leaving the loop cancels the call. */
-export async function* stream(path, messages, signal) {
+/** Checks a password and returns a token. */
+export async function authenticate(name, password) {
+    try {
+        const response = await post('auth/authenticate', [{name, password}], null, withDeadline());
+
+        return (await response.json().catch(rethrow)).token;
+    } catch (error) {
+        if (!error.message.includes('authentication failed')) throw error;
+        throw new Error('The user name or the password is wrong.');
+    }
+}
+
+async function* streamWith(token, path, messages, signal) {
     const cancel = new AbortController();
-    const response = await post(path, messages, AbortSignal.any([signal, cancel.signal]));
+    const response = await post(path, messages, token, AbortSignal.any([signal, cancel.signal]));
     const reader = response.body.getReader();
     const decoder = new TextDecoder();
     let partial = '';
@@ -83,11 +141,31 @@ export async function* stream(path, messages, signal) {
             for (const line of lines) {
                 const {result, error} = JSON.parse(line);
 
-                if (error) throw new ServerError(error.message);
+                if (error) throw errorOf(error.message, path, token);
+                if (result.cancel_reason && !result.compact_revision) {
+                    throw errorOf(result.cancel_reason.replace(/^.* desc = /, ''), path, token);
+                }
                 yield result;
             }
         }
     } finally {
         cancel.abort();
+    }
+}
+
+/**
+ * Yields the responses of a streaming call. Leaving the loop cancels the call. After a new login,
+ * the call starts again from the beginning.
+ */
+export async function* stream(path, messages, signal) {
+    for (;;) {
+        const {token} = session;
+
+        try {
+            return yield* streamWith(token, path, messages, signal);
+        } catch (error) {
+            if (!(error instanceof TokenError)) throw error;
+            await session.renew(token);
+        }
     }
 }

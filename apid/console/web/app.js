@@ -1,13 +1,17 @@
 /*
  * Application shell: routes between screens, and shows the node's status and any warning banner.
  */
+import {access} from './access.js';
 import {isAbort, isRemote} from './api.js';
 import {openCluster} from './cluster.js';
 import {h, render} from './dom.js';
 import {clock} from './format.js';
 import {openKeys} from './keys.js';
+import {account, askToLogIn} from './login.js';
 import {consoleOf, monitor} from './monitor.js';
 import {openOverview} from './overview.js';
+import {session} from './session.js';
+import {openUsers} from './users.js';
 import {badge, icon, notice, toast} from './widgets.js';
 
 /*
@@ -19,6 +23,7 @@ const SCREENS = [
     {name: 'overview', title: 'Overview', icon: 'overview', open: openOverview},
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
+    {name: 'users', title: 'Users', icon: 'user', open: openUsers},
 ];
 
 const byId = (id) => document.getElementById(id);
@@ -100,6 +105,16 @@ monitor.addEventListener('poll', () => {
     render(byId('node'), statusBadge(monitor));
     render(byId('banner'), banner(monitor), securityWarning(monitor));
 });
+access.run();
+session.addEventListener('required', () => askToLogIn({isRequired: true}));
+session.addEventListener('change', () => render(byId('account'), account()));
+session.addEventListener('login', ({detail}) => {
+    if (!detail.isFirst) return;
+    /* Open the screen again, because its pending requests assumed access to all keys. */
+    shown.screen = null;
+    route();
+});
+render(byId('account'), account());
 byId('theme').append(icon('theme'));
 byId('theme').onclick = switchTheme;
 route();

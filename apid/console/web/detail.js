@@ -39,6 +39,8 @@ export class Detail {
     #lease = h('span', {role: 'timer'});
     #conflict = h('div', {role: 'alert'});
     #actions = h('div.bar');
+    #denial = h('div', {role: 'alert'});
+    #content;
 
     /** onwrite() is called after each write made by this view. Call load() to fetch the key. */
     constructor(key, signal, onwrite) {
@@ -50,20 +52,34 @@ export class Detail {
         this.#editor.onedit = () => this.#beginDraft();
         this.#editor.element.hidden = true;
         this.title = h('h2.mono.name', {tabindex: -1}, pathOf(key));
-        this.element = h('div.stack',
+        this.#content = h('div.stack',
             h('section.card', {onkeydown: (event) => this.#onKey(event)},
                 h('div', this.title, h('div.bar', this.#info, this.#lease)),
                 this.#conflict, this.#editor.element, this.#actions),
             card('History', null, this.#history.element));
+        this.element = h('div.stack', this.#denial, this.#content);
         this.#countDown();
     }
 
     async load() {
+        let denial = null;
+
+        try {
+            await this.#loadVersions();
+        } catch (error) {
+            if (!error.isDenied) throw error;
+            denial = notice('bad', error.message, h('p.mono', pathOf(this.key)));
+        }
+        render(this.#denial, denial);
+        this.#content.hidden = denial !== null;
+    }
+
+    async #loadVersions() {
         const known = this.#current;
         const version = await get(this.key, this.#signal);
 
         /* A write completed during the read, so the result may be stale. */
-        if (this.#current !== known) return this.load();
+        if (this.#current !== known) return this.#loadVersions();
         this.#setCurrent(version);
         return this.#history.load(version);
     }

@@ -4,6 +4,7 @@
  * Watch events only mark views as stale, and a rate-limited loop reloads them. A burst of writes
  * therefore causes no burst of reads, and a broken watch needs no resume revision.
  */
+import {access} from './access.js';
 import {isAbort, isRemote, pause} from './api.js';
 import {fromText, fromUrl, parseKey, showKey, toUrl} from './bytes.js';
 import {Detail} from './detail.js';
@@ -14,6 +15,7 @@ import {badge, button, choice, confirmDialog, field, heading, icon} from './widg
 
 const TYPING_MS = 150;
 const RETRY_MS = 1000;
+const DENIED_RETRY_MS = 10000;
 const REFRESH_MS = 300;
 /** After a reload, wait this many times its duration, to limit the load on the node. */
 const BACKOFF_FACTOR = 5;
@@ -46,6 +48,10 @@ class Keys {
         };
         this.#isLive.onchange = () => this.#watch();
         document.addEventListener('visibilitychange', () => this.#watch(), {signal});
+        access.addEventListener('change', () => {
+            this.#invalidateAll();
+            this.#watch();
+        }, {signal});
         element.append(
             heading('Keys', 'Browse and edit keys and their history.', this.#outage,
                 button([icon('plus'), 'New key'], () => this.#askToCreate(), {class: 'primary'})),
@@ -114,10 +120,13 @@ class Keys {
                     if (batch.length === 0) this.#invalidateAll();
                     batch.forEach((change) => this.#onChange(change));
                 }
+                return; /* No key is readable. A change of permissions restarts the watch. */
             } catch (error) {
                 if (!isRemote(error)) throw error;
-                render(this.#outage, badge('watch disconnected, retrying', 'warn'));
-                await pause(RETRY_MS);
+                if (error.isDenied) this.#invalidateAll();
+                render(this.#outage, badge(
+                    error.isDenied ? 'watch not permitted' : 'watch disconnected, retrying', 'warn'));
+                await pause(error.isDenied ? DENIED_RETRY_MS : RETRY_MS);
             }
         }
     }

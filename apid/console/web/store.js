@@ -6,7 +6,10 @@
  *
  * Reads are serializable, so a node without a leader can still be browsed. Stale reads cannot cause
  * lost updates, because every write is a compare-and-set.
+ *
+ * Listings, searches and watches cover only the keys that the user may read (see access.js).
  */
+import {access, clip, MIN_KEY, prefixEnd} from './access.js';
 import {call, ServerError, stream} from './api.js';
 import {filterFor} from './bytes.js';
 
@@ -15,15 +18,9 @@ const LONG_PAGE_KEYS = 5000;
 const TXN_OPERATIONS = 100;
 const DELETIONS_MAX = 1000;
 
-/** The smallest possible key. As a range end, it means "no upper bound". */
-const MIN_KEY = '\0';
-const ALL_KEYS = {key: btoa(MIN_KEY), range_end: btoa(MIN_KEY)};
-
-function prefixEnd(prefix) {
-    const stem = prefix.replace(/\xff+$/, '');
-
-    return stem ? stem.slice(0, -1) + String.fromCharCode(stem.at(-1).charCodeAt(0) + 1) : MIN_KEY;
-}
+/** Converts a range of access.js to the fields of a request. */
+const keysOf = ({key, end}) =>
+    end === key + MIN_KEY ? {key: btoa(key)} : {key: btoa(key), range_end: btoa(end)};
 
 const versionOf = (kv) => kv ? {
     key: atob(kv.key),
@@ -49,10 +46,18 @@ export async function get(key, signal, revision = 0) {
 
 /** Returns the first keys of a range, without values, and the total number of keys in the range. */
 async function names(from, end, limit, signal) {
-    const {kvs = [], count = 0} =
-        await range({key: btoa(from), range_end: btoa(end), limit, keys_only: true}, signal);
+    const keys = [];
+    let total = 0;
 
-    return {keys: kvs.map(versionOf), total: Number(count)};
+    for (const part of clip(await access.readable(), from, end)) {
+        const wanted = keys.length < limit ? {limit: limit - keys.length} : {count_only: true};
+        const {kvs = [], count = 0} =
+            await range({...keysOf(part), ...wanted, keys_only: true}, signal);
+
+        keys.push(...kvs.map(versionOf));
+        total += Number(count);
+    }
+    return {keys, total};
 }
 
 /** Returns the folders that contain a key, outermost first. A leading slash is not a folder. */
@@ -112,11 +117,16 @@ export async function search(text, limit, signal) {
 
 /* ---- watches and history ---- */
 
-/** Yields batches of changes to any key. The first batch is empty and confirms the watch. */
+/**
+ * Yields batches of changes to any readable key. An empty batch confirms that a watch has started.
+ * Returns immediately if no key is readable.
+ */
 export async function* changes(signal) {
-    const request = {create_request: {...ALL_KEYS, fragment: true}};
+    const requests = (await access.readable())
+        .map((part) => ({create_request: {...keysOf(part), fragment: true}}));
 
-    for await (const response of stream('watch', [request], signal)) {
+    if (requests.length === 0) return;
+    for await (const response of stream('watch', requests, signal)) {
         if (response.canceled) {
             throw new ServerError(response.cancel_reason ?? 'the watch fell behind');
         }
@@ -145,19 +155,30 @@ async function* deletions(keys, signal) {
     }
 }
 
-/** Like search(), but finds deleted keys that were not recreated, most recently deleted first. */
-export async function searchDeleted(text, limit, signal) {
-    const matches = filterFor(text);
+/** Returns the latest deletions of the matching keys in a range, one per key. */
+async function latestDeletions(part, matches, signal) {
     const latest = new Map();
-    const found = [];
 
-    for await (const deletion of deletions(ALL_KEYS, signal)) {
+    for await (const deletion of deletions(keysOf(part), signal)) {
         if (!matches(deletion.key)) continue;
         latest.delete(deletion.key);
         latest.set(deletion.key, deletion);
         if (latest.size > DELETIONS_MAX) latest.delete(latest.keys().next().value);
     }
-    for (const rest = [...latest.values()].reverse(); rest.length > 0 && found.length <= limit;) {
+    return [...latest.values()];
+}
+
+/** Like search(), but finds deleted keys that were not recreated, most recently deleted first. */
+export async function searchDeleted(text, limit, signal) {
+    const matches = filterFor(text);
+    const found = [];
+    let latest = [];
+
+    for (const part of await access.readable()) {
+        latest = latest.concat(await latestDeletions(part, matches, signal))
+            .sort((a, b) => a.revision - b.revision).slice(-DELETIONS_MAX);
+    }
+    for (const rest = latest.toReversed(); rest.length > 0 && found.length <= limit;) {
         const batch = rest.splice(0, TXN_OPERATIONS);
         const success = batch.map(({key}) =>
             ({request_range: {key: btoa(key), count_only: true, serializable: true}}));
@@ -167,7 +188,7 @@ export async function searchDeleted(text, limit, signal) {
     }
     return {
         entries: found.slice(0, limit),
-        hasMore: found.length > limit || latest.size === DELETIONS_MAX,
+        hasMore: found.length > limit || latest.length === DELETIONS_MAX,
     };
 }
 

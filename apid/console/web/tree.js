@@ -4,11 +4,14 @@
  * Only the first entries of open folders are loaded, so the page size does not depend on the size
  * of the store. Keyboard navigation follows the tree pattern of the WAI-ARIA Authoring Practices.
  */
+import {access} from './access.js';
 import {showKey} from './bytes.js';
 import {h, render} from './dom.js';
 import {count, plural} from './format.js';
+import {askToLogIn} from './login.js';
+import {session} from './session.js';
 import {foldersOf, listFolder, search, searchDeleted} from './store.js';
-import {badge, icon} from './widgets.js';
+import {badge, button, icon} from './widgets.js';
 
 const PAGE_ENTRIES = 100;
 const FOUND_MAX = 200;
@@ -94,6 +97,18 @@ export class Tree {
         this.#controller = new AbortController();
         const signal = AbortSignal.any([this.#signal, this.#controller.signal]);
 
+        try {
+            await this.#loadRows(signal);
+        } catch (error) {
+            if (!error.isDenied) throw error;
+            this.#rows = [];
+            render(this.#note, error.message, ' ',
+                !session.token && button('Log in', () => askToLogIn({isRequired: false})));
+        }
+        this.draw();
+    }
+
+    async #loadRows(signal) {
         if (this.#isSearch) {
             const {text, isDeleted} = this.#query;
             const [find, what] = isDeleted ? [searchDeleted, 'deleted key'] : [search, 'key'];
@@ -104,9 +119,10 @@ export class Tree {
                 hasMore && ' Narrow the filter to see the rest.');
         } else {
             this.#rows = await this.#rowsOf('', 0, signal);
-            render(this.#note, this.#rows.length === 0 && 'There are no keys yet.');
+            render(this.#note, access.isLimited
+                ? 'Only the keys that you may read are shown.'
+                : this.#rows.length === 0 && 'There are no keys yet.');
         }
-        this.draw();
     }
 
     async #rowsOf(parent, depth, signal) {

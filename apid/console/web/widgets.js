@@ -9,6 +9,7 @@ const ICONS = {
     overview: 'M1 8h3l2-5 4 10 2-5h3',
     key: 'M7.5 8.5 14 2m-2 2 2 2M8.5 11a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0',
     cluster: 'M2 2h12v5H2zM2 9.5h12v5H2zM4.5 4.5H5M4.5 12H5',
+    user: 'M11 5a3 3 0 1 1-6 0 3 3 0 0 1 6 0M2.5 14.5a5.5 4 0 0 1 11 0',
     closed: 'm6 4 4 4-4 4',
     open: 'm4 6 4 4 4-4',
     clock: 'M14 8A6 6 0 1 1 2 8a6 6 0 0 1 12 0M8 5v3l2 1.5',
@@ -66,13 +67,22 @@ export function toast(text, {tone, undo} = {}) {
     if (!tone && !undo) setTimeout(dismiss, TOAST_MS);
 }
 
-/** Shows a confirmation dialog. If act() fails, the dialog stays open and shows the error. */
-export function confirmDialog({title, body, verb, isDangerous = false, act}) {
+/**
+ * Shows a confirmation dialog. If act() fails, the dialog stays open and shows the error. If
+ * isRequired is true, the dialog hides the page and stays open until act() succeeds.
+ */
+export function confirmDialog({title, body, verb, isDangerous = false, isRequired = false, act}) {
     const failure = h('div', {role: 'alert'});
     const confirm = h('button.primary', {class: isDangerous && 'bad'}, verb);
-    const dialog = h('dialog.card', {'aria-label': title, onclose: () => dialog.remove()},
+    const dialog = h('dialog.card', {class: isRequired && 'required', 'aria-label': title, onclose},
         h('form.stack', {onsubmit}, h('h2', title), body, failure,
-            h('div.bar.end', button('Cancel', () => dialog.close()), confirm)));
+            h('div.bar.end', !isRequired && button('Cancel', () => dialog.close()), confirm)));
+    let mayClose = !isRequired;
+
+    function onclose() {
+        if (mayClose) dialog.remove();
+        else dialog.showModal();
+    }
 
     async function onsubmit(event) {
         event.preventDefault();
@@ -80,6 +90,7 @@ export function confirmDialog({title, body, verb, isDangerous = false, act}) {
         failure.replaceChildren();
         try {
             await act();
+            mayClose = true;
             dialog.close();
         } catch (error) {
             if (!dialog.open) throw error;
