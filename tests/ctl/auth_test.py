@@ -103,7 +103,7 @@ class Auth(NodeCase):
         self.enable()
         watch = self.spawn(CTL, "watch", "/app/k", "--since=1", "-oraw", "--user", "alice:s3cret")
         holder = self.spawn(CTL, "lock", "/app/lock", "--user=alice", "--password=s3cret", "--",
-                            "sh", "-c", "echo $(env | grep -c -e s3cret -e _PASSWORD); read line",
+                            "sh", "-c", "echo $(env | grep -c -e 's3cre[t]' -e _PASSWORD); read line",
                             METASTORE_CLIENT_PASSWORD="s3cret", METASTORE_FROM_USER="alice:s3cret")
         self.assertEqual(holder.line(), "0")
         self.run_lines("put /app/k 1")
