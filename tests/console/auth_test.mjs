@@ -4,8 +4,13 @@
 import assert from 'node:assert/strict';
 
 import {scenario} from './fixture.mjs';
+import {eventually} from './nodes.mjs';
 
 const dialogOf = (page, name) => page.getByRole('dialog', {name});
+
+/** Waits for the cluster version that users and roles require. */
+const supportsUsers = (node) =>
+    eventually(async () => assert.ok((await node.status()).node.cluster_version > 1));
 
 async function logIn(page, user, password) {
     const dialog = dialogOf(page, 'Log in to metastore');
@@ -19,6 +24,7 @@ async function logIn(page, user, password) {
 async function enable(node) {
     const asRoot = (line) => node.ctl('--user=root:rootpw', ...line.split(' '));
 
+    await supportsUsers(node);
     for (const line of [
         'put /app/a one', 'put /app/gone x', 'del /app/gone', 'put /shared/motd hello',
         'put /shared/secret x', 'put /vault/key x', 'put /vault/gone x', 'del /vault/gone',
@@ -95,6 +101,7 @@ scenario('root manages authentication, users and roles', async (tools) => {
         page.getByRole('dialog').getByLabel(label, {exact: true}).fill(text);
     const name = '<b>bob</b>';
 
+    await supportsUsers(node);
     await open('#users');
     await see('Authentication is disabled');
     await press('Enable authentication');

@@ -7,12 +7,18 @@ import signal
 import subprocess
 import termios
 
-from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process
+from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process, until
 
 ROOT = "--user=root:rootpw"
 
 
 class Auth(NodeCase):
+    def start_cluster(self, size):
+        """Starts a cluster, and waits for the cluster version that users and roles require."""
+        nodes = super().start_cluster(size)
+        until(lambda: self.json("-S", nodes[0].socket, "status")[0]["node"]["cluster_version"] > 1)
+        return nodes
+
     def run_lines(self, *lines):
         return "".join(self.ctl(ROOT, *shlex.split(line)) for line in lines)
 
