@@ -220,7 +220,7 @@ int raftd_node_create_modules(struct raftd_node *node)
                                                    .incarnation_id = node->options.incarnation_id,
                                                    .election_timeout_ms =
                                                        node->config.election_timeout_ms,
-                                                   .has_key = node->options.has_cluster_key,
+                                                   .uses_tls = node->options.uses_tls,
                                                    .calls = {.status = core_status,
                                                              .membership = applied_membership,
                                                              .is_connected = peer_is_active,

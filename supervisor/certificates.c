@@ -32,16 +32,35 @@
 
 static const struct ms_control_empty empty;
 
+/* Checks the bundle's cluster key file, and counts the keys in it. */
+static int count_cluster_keys(int bundle_fd, size_t *count, struct ms_err *err)
+{
+    struct ms_cluster_keys keys = {0};
+    struct ms_tls_bundle bundle;
+    int rc = ms_tls_bundle_map(bundle_fd, &bundle, err);
+
+    if (rc == MS_OK) {
+        rc = ms_tls_bundle_cluster_keys(&bundle, &keys, err);
+        *count = keys.count;
+        explicit_bzero(&keys, sizeof(keys));
+        ms_tls_bundle_unmap(&bundle);
+    }
+    return rc;
+}
+
 /* Reads and parses the TLS files that `settings` names. May run on any thread. */
 static void load_files(const struct ms_tls_settings *settings, struct certificates_load *out)
 {
-    SSL_CTX *context;
+    SSL_CTX *context = NULL;
 
     out->rc = ms_tls_bundle_create(settings, &out->bundle_fd, &out->err);
     if (out->rc != MS_OK) {
         return;
     }
-    out->rc = ms_tls_context_create(out->bundle_fd, MS_TLS_VERIFY_PEER, &context, &out->err);
+    out->rc = count_cluster_keys(out->bundle_fd, &out->cluster_key_count, &out->err);
+    if (out->rc == MS_OK) {
+        out->rc = ms_tls_context_create(out->bundle_fd, MS_TLS_VERIFY_PEER, &context, &out->err);
+    }
     if (out->rc != MS_OK) {
         (void)close(out->bundle_fd);
         return;
@@ -86,7 +105,8 @@ static void reject_expired(const struct certificates *certificates, struct certi
 {
     const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);
 
-    if (load->rc == MS_OK && load->validity[MS_TLS_CERT].until_s < now_s &&
+    if (load->rc == MS_OK && load->validity[MS_TLS_CERT].until_s != 0 &&
+        load->validity[MS_TLS_CERT].until_s < now_s &&
         certificates->validity[MS_TLS_CERT].until_s >= now_s) {
         (void)close(load->bundle_fd);
         load->rc = ms_err_set(&load->err, MS_EINVAL, 0, "TLS certificate %s has expired",
@@ -115,7 +135,7 @@ static void finish_load(struct certificates *certificates, struct certificates_l
 
         certificates->validity[file] = load->validity[file];
         certificates->warn_at[file] = (struct ms_instant){0};
-        if (file != MS_TLS_KEY) {
+        if (file != MS_TLS_KEY && file != MS_TLS_CLUSTER_KEY) {
             ms_metrics_set(certificates->metrics, certificates->expiry_metrics[file],
                            until_s > 0 ? (uint64_t)until_s : 0);
         }
@@ -127,8 +147,14 @@ static void finish_load(struct certificates *certificates, struct certificates_l
             worker_send(worker, MS_CONTROL_TLS_BUNDLE, &empty, &certificates->bundle_fd);
         }
     }
-    ms_log(MS_LOG_INFO, "loaded the TLS files",
-           MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]));
+    if (certificates->role == MS_ROLE_RAFTD) {
+        ms_log(MS_LOG_INFO, "loaded the peer credentials",
+               MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]),
+               MS_F_U64("cluster_keys", load->cluster_key_count));
+    } else {
+        ms_log(MS_LOG_INFO, "loaded the TLS files",
+               MS_F_STR("certificate", certificates->settings.paths[MS_TLS_CERT]));
+    }
     warn_about_expiry(certificates);
 }
 
@@ -203,6 +229,16 @@ static void on_timer(uv_timer_t *timer)
 
 /* ---- interface ---- */
 
+static void read_api_settings(const struct ms_config *config, struct ms_tls_settings *out)
+{
+    memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
+    memcpy(out->paths[MS_TLS_KEY], config->tls_key, sizeof(config->tls_key));
+    memcpy(out->paths[MS_TLS_CA], config->tls_client_ca, sizeof(config->tls_client_ca));
+    memcpy(out->paths[MS_TLS_CRL], config->tls_client_crl, sizeof(config->tls_client_crl));
+    memcpy(out->cipher_suites, config->tls_cipher_suites, sizeof(config->tls_cipher_suites));
+    out->min_version = config->tls_min_version;
+}
+
 void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
                            struct worker_table *workers, struct ms_metrics *metrics)
 {
@@ -214,20 +250,42 @@ void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
 
     *certificates = (struct certificates){.role = MS_ROLE_APID,
                                           .expiry_metrics = expiry_metrics,
+                                          .read_settings = read_api_settings,
                                           .workers = workers,
                                           .metrics = metrics,
                                           .bundle_fd = -1};
     (void)uv_timer_init(loop, &certificates->timer); /* Cannot fail. */
 }
 
-static void read_settings(const struct ms_config *config, struct ms_tls_settings *out)
+static void read_peer_settings(const struct ms_config *config, struct ms_tls_settings *out)
 {
-    memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
-    memcpy(out->paths[MS_TLS_KEY], config->tls_key, sizeof(config->tls_key));
-    memcpy(out->paths[MS_TLS_CA], config->tls_client_ca, sizeof(config->tls_client_ca));
-    memcpy(out->paths[MS_TLS_CRL], config->tls_client_crl, sizeof(config->tls_client_crl));
-    memcpy(out->cipher_suites, config->tls_cipher_suites, sizeof(config->tls_cipher_suites));
-    out->min_version = config->tls_min_version;
+    memcpy(out->paths[MS_TLS_CERT], config->peer_tls_cert, sizeof(config->peer_tls_cert));
+    memcpy(out->paths[MS_TLS_KEY], config->peer_tls_key, sizeof(config->peer_tls_key));
+    memcpy(out->paths[MS_TLS_CA], config->peer_tls_ca, sizeof(config->peer_tls_ca));
+    memcpy(out->paths[MS_TLS_CRL], config->peer_tls_crl, sizeof(config->peer_tls_crl));
+    memcpy(out->paths[MS_TLS_CLUSTER_KEY], config->cluster_key_file,
+           sizeof(config->cluster_key_file));
+    memcpy(out->allowed_names, config->peer_tls_allowed_names,
+           sizeof(config->peer_tls_allowed_names));
+    out->min_version = MS_TLS_1_3;
+}
+
+void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
+                            struct worker_table *workers, struct ms_metrics *metrics)
+{
+    static const enum ms_metric expiry_metrics[MS_TLS_FILE_COUNT] = {
+        [MS_TLS_CERT] = MS_METRIC_TLS_EXPIRY_PEER_CERT,
+        [MS_TLS_CA] = MS_METRIC_TLS_EXPIRY_PEER_CA,
+        [MS_TLS_CRL] = MS_METRIC_TLS_EXPIRY_PEER_CRL,
+    };
+
+    *certificates = (struct certificates){.role = MS_ROLE_RAFTD,
+                                          .expiry_metrics = expiry_metrics,
+                                          .read_settings = read_peer_settings,
+                                          .workers = workers,
+                                          .metrics = metrics,
+                                          .bundle_fd = -1};
+    (void)uv_timer_init(loop, &certificates->timer); /* Cannot fail. */
 }
 
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
@@ -236,8 +294,9 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
     struct certificates_load load;
     uint64_t fingerprint;
 
-    read_settings(config, &certificates->settings);
-    if (certificates->settings.paths[MS_TLS_CERT][0] == '\0') {
+    certificates->read_settings(config, &certificates->settings);
+    if (certificates->settings.paths[MS_TLS_CERT][0] == '\0' &&
+        certificates->settings.paths[MS_TLS_CLUSTER_KEY][0] == '\0') {
         return MS_OK;
     }
     certificates->generation++;

@@ -23,6 +23,7 @@ struct certificates_load {
     struct ms_err err; /* Set if rc is not MS_OK. */
     int bundle_fd;     /* Set if rc is MS_OK. */
     struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
+    size_t cluster_key_count;
 };
 
 /*
@@ -47,8 +48,10 @@ struct certificates_poll {
 /* The TLS files of one kind of connection. */
 struct certificates {
     enum ms_role role; /* Role of the workers that use these TLS files. */
-    /* For each TLS file except the private key, the gauge that reports its expiry time. */
+    /* For each TLS file that can expire, the gauge that reports its expiry time. */
     const enum ms_metric *expiry_metrics;
+    /* Copies the options for this kind of connection from the configuration. */
+    void (*read_settings)(const struct ms_config *config, struct ms_tls_settings *out);
     struct worker_table *workers;
     struct ms_metrics *metrics;
 
@@ -72,6 +75,10 @@ struct certificates {
  */
 void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
                            struct worker_table *workers, struct ms_metrics *metrics);
+
+/* Like certificates_init_api(), but for the certificates and cluster keys of peer connections. */
+void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
+                            struct worker_table *workers, struct ms_metrics *metrics);
 
 /*
  * Loads the TLS files that `config` names, sends them to the running workers, and watches the files

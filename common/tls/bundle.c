@@ -34,6 +34,7 @@ const char *ms_tls_file_name(enum ms_tls_file file)
         [MS_TLS_KEY] = "TLS key",
         [MS_TLS_CA] = "TLS CA file",
         [MS_TLS_CRL] = "TLS revocation list",
+        [MS_TLS_CLUSTER_KEY] = "cluster key file",
     };
 
     return names[file];
@@ -58,6 +59,9 @@ static int copy_file(struct header *header, enum ms_tls_file file, int bundle_fd
     }
     if (fd < 0) {
         return ms_err_set(err, MS_EINVAL, errno, "cannot open %s %s", name, path);
+    }
+    if (file == MS_TLS_CLUSTER_KEY) {
+        rc = ms_cluster_key_check_mode(fd, path, err);
     }
     while (rc == MS_OK) {
         const ssize_t read_bytes = ms_file_read(fd, chunk, sizeof(chunk));
@@ -146,6 +150,19 @@ int ms_tls_bundle_map(int fd, struct ms_tls_bundle *out, struct ms_err *err)
     }
     *out = bundle;
     return MS_OK;
+}
+
+int ms_tls_bundle_cluster_keys(const struct ms_tls_bundle *bundle, struct ms_cluster_keys *out,
+                               struct ms_err *err)
+{
+    const struct ms_tls_content content = bundle->files[MS_TLS_CLUSTER_KEY];
+
+    if (content.len_bytes == 0) {
+        out->count = 0;
+        return MS_OK;
+    }
+    return ms_cluster_key_parse(content.data, content.len_bytes,
+                                bundle->settings->paths[MS_TLS_CLUSTER_KEY], out, err);
 }
 
 void ms_tls_bundle_unmap(struct ms_tls_bundle *bundle)

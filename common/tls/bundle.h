@@ -13,12 +13,14 @@
 
 #include "common/config/config.h"
 #include "common/err.h"
+#include "common/tls/cluster_key.h"
 
 enum ms_tls_file {
     MS_TLS_CERT, /* The node's certificate, followed by any intermediates, in PEM format. */
     MS_TLS_KEY,  /* The unencrypted private key, in PEM format. */
     MS_TLS_CA,   /* The CAs that may sign the other side's certificate, in PEM format. */
     MS_TLS_CRL,  /* Certificate revocation lists: any number in PEM format, or one in DER format. */
+    MS_TLS_CLUSTER_KEY, /* The pre-shared keys of the peers; see common/tls/cluster_key.h. */
     MS_TLS_FILE_COUNT,
 };
 
@@ -27,6 +29,8 @@ struct ms_tls_settings {
     char paths[MS_TLS_FILE_COUNT][MS_CONFIG_PATH_BYTES];
     /* Comma-separated IANA or OpenSSL names. An empty string selects OpenSSL's defaults. */
     char cipher_suites[MS_CONFIG_LIST_BYTES];
+    /* Comma-separated names, one of which a peer's certificate must have. Empty allows all. */
+    char allowed_names[MS_CONFIG_LIST_BYTES];
     uint32_t min_version; /* enum ms_tls_version */
 };
 
@@ -47,12 +51,20 @@ const char *ms_tls_file_name(enum ms_tls_file file);
 /*
  * Reads the configured files into a new bundle, without parsing them. The caller owns *out_fd.
  * Returns MS_EINVAL if a file is unreadable, empty, too large or not a regular file, and MS_EIO if
- * the bundle cannot be created. May be called from any thread.
+ * the bundle cannot be created. Returns MS_EPERM if other users can access the cluster key file.
+ * May be called from any thread.
  */
 int ms_tls_bundle_create(const struct ms_tls_settings *settings, int *out_fd, struct ms_err *err);
 
 /* Maps a bundle read-only. `fd` is borrowed. Returns MS_EIO or MS_ECORRUPT on failure. */
 int ms_tls_bundle_map(int fd, struct ms_tls_bundle *out, struct ms_err *err);
+
+/*
+ * Parses the bundle's cluster key file. The count in *out is 0 if that file is not configured.
+ * Returns MS_EINVAL if the file is malformed.
+ */
+int ms_tls_bundle_cluster_keys(const struct ms_tls_bundle *bundle, struct ms_cluster_keys *out,
+                               struct ms_err *err);
 
 /* Unmaps a bundle that ms_tls_bundle_map() has mapped. */
 void ms_tls_bundle_unmap(struct ms_tls_bundle *bundle);

@@ -322,6 +322,7 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
                      enum ms_tls_verify verify, struct ms_err *err)
 {
     const bool only_1_3 = bundle->settings->min_version == MS_TLS_1_3;
+    const bool has_certificate = bundle->files[MS_TLS_CERT].len_bytes > 0;
     int rc;
 
     SSL_CTX_set_min_proto_version(context, only_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
@@ -329,10 +330,10 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
                                      SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
     rc = use_cipher_suites(context, bundle->settings, err);
-    if (rc == MS_OK) {
+    if (rc == MS_OK && has_certificate) {
         rc = use_certificates(context, bundle, MS_TLS_CERT, add_to_chain, err);
     }
-    if (rc == MS_OK) {
+    if (rc == MS_OK && has_certificate) {
         rc = use_key(context, bundle, err);
     }
     if (rc == MS_OK && verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {

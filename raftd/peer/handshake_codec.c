@@ -1,18 +1,18 @@
 #include "raftd/peer/handshake_codec.h"
 
-#include <assert.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/le.h"
 #include "raftd/core/raft.h"
+#include "raftd/peer/tls.h"
 
 enum preamble_offset {
     OFFSET_MAGIC = 0,
     OFFSET_VERSION_MAX = 4,
     OFFSET_VERSION_MIN = 5,
     OFFSET_PREAMBLE_FLAGS = 6,
-    OFFSET_PUBLIC_KEY = 8,
 };
 
 enum hello_offset {
@@ -32,27 +32,17 @@ enum result_offset {
     OFFSET_TEXT = 4,
 };
 
-#define FLAG_ENCRYPTED     1u
-#define FLAG_BOOTSTRAPPING 1u
+#define FLAG_OLD_ENCRYPTION 1u
+#define FLAG_TLS            2u
+#define FLAG_BOOTSTRAPPING  1u
 
-_Static_assert(crypto_scalarmult_BYTES == PEER_HANDSHAKE_PREAMBLE_BYTES - 8u,
-               "the public key must fill the rest of the preamble");
-_Static_assert(MS_CLUSTER_KEY_BYTES >= crypto_generichash_KEYBYTES_MIN &&
-                   MS_CLUSTER_KEY_BYTES <= crypto_generichash_KEYBYTES_MAX,
-               "the cluster key must be a valid BLAKE2b key size");
-
-void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *out)
+void peer_handshake_codec_make_preamble(bool uses_tls, struct peer_preamble *out)
 {
     *out = (struct peer_preamble){0};
     memcpy(out->bytes + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4);
     out->bytes[OFFSET_VERSION_MAX] = PEER_HANDSHAKE_VERSION_MAX;
     out->bytes[OFFSET_VERSION_MIN] = PEER_HANDSHAKE_VERSION_MIN;
-    if (encrypted) {
-        ms_le_put_u16(out->bytes + OFFSET_PREAMBLE_FLAGS, FLAG_ENCRYPTED);
-        randombytes_buf(out->secret, sizeof(out->secret));
-        /* This call succeeds for every secret key. */
-        (void)crypto_scalarmult_base(out->bytes + OFFSET_PUBLIC_KEY, out->secret);
-    }
+    ms_le_put_u16(out->bytes + OFFSET_PREAMBLE_FLAGS, uses_tls ? FLAG_TLS : 0);
 }
 
 unsigned peer_handshake_codec_negotiate(const uint8_t *preamble)
@@ -76,6 +66,13 @@ void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
             "cluster with this build; stop all members, upgrade them, and start them again");
         return;
     }
+    if (peer_handshake_codec_negotiate(preamble) != 0) {
+        (void)snprintf(text, PEER_HANDSHAKE_TEXT_MAX,
+                       "the peer runs a build without TLS between peers, which cannot form a "
+                       "cluster with this build; stop all members, upgrade them, and start them "
+                       "again");
+        return;
+    }
     (void)snprintf(
         text, PEER_HANDSHAKE_TEXT_MAX,
         "the peer supports protocol versions %u to %u, and this build supports %u to %u; "
@@ -84,58 +81,26 @@ void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
         PEER_HANDSHAKE_VERSION_MAX);
 }
 
-int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted)
+int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool uses_tls)
 {
     uint16_t flags = ms_le_get_u16(preamble + OFFSET_PREAMBLE_FLAGS);
 
+    if (!uses_tls && peer_tls_is_first_byte(preamble[0])) {
+        return MS_EPERM;
+    }
     if (memcmp(preamble + OFFSET_MAGIC, PEER_HANDSHAKE_MAGIC, 4) != 0) {
         return MS_EPROTO;
     }
     /*
      * Check the version first, because other versions may define the remaining fields differently.
      */
-    if (peer_handshake_codec_negotiate(preamble) == 0) {
+    if (peer_handshake_codec_negotiate(preamble) == 0 || flags == FLAG_OLD_ENCRYPTION) {
         return MS_EUNAVAILABLE;
     }
-    if ((flags & ~FLAG_ENCRYPTED) != 0) {
+    if ((flags & ~FLAG_TLS) != 0) {
         return MS_EPROTO;
     }
-    return ((flags & FLAG_ENCRYPTED) != 0) == encrypted ? MS_OK : MS_EPERM;
-}
-
-int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES],
-                                     struct peer_preamble *mine, const uint8_t *theirs, bool dialed,
-                                     struct peer_encryption_keys *out)
-{
-    static const uint8_t purpose[] = "metastore peers: two keys of one connection";
-    const uint8_t *dialing = dialed ? mine->bytes : theirs;
-    const uint8_t *accepting = dialed ? theirs : mine->bytes;
-    uint8_t shared[crypto_scalarmult_BYTES];
-    /* Holds both encryption keys. The first is the key with which the dialing side sends. */
-    uint8_t keys[2 * PEER_ENCRYPTION_KEY_BYTES];
-    crypto_generichash_state hash;
-    int rc = MS_OK;
-
-    if (crypto_scalarmult(shared, mine->secret, theirs + OFFSET_PUBLIC_KEY) != 0) {
-        rc = MS_EPROTO;
-        goto out;
-    }
-    /* These calls fail only for invalid lengths, and the lengths here are constants. */
-    (void)crypto_generichash_init(&hash, cluster_key, MS_CLUSTER_KEY_BYTES, sizeof(keys));
-    (void)crypto_generichash_update(&hash, purpose, sizeof(purpose));
-    (void)crypto_generichash_update(&hash, dialing, PEER_HANDSHAKE_PREAMBLE_BYTES);
-    (void)crypto_generichash_update(&hash, accepting, PEER_HANDSHAKE_PREAMBLE_BYTES);
-    (void)crypto_generichash_update(&hash, shared, sizeof(shared));
-    (void)crypto_generichash_final(&hash, keys, sizeof(keys));
-    memcpy(out->tx, dialed ? keys : keys + PEER_ENCRYPTION_KEY_BYTES, PEER_ENCRYPTION_KEY_BYTES);
-    memcpy(out->rx, dialed ? keys + PEER_ENCRYPTION_KEY_BYTES : keys, PEER_ENCRYPTION_KEY_BYTES);
-
-out:
-    sodium_memzero(mine->secret, sizeof(mine->secret));
-    sodium_memzero(shared, sizeof(shared));
-    sodium_memzero(keys, sizeof(keys));
-    sodium_memzero(&hash, sizeof(hash));
-    return rc;
+    return (flags == FLAG_TLS) == uses_tls ? MS_OK : MS_EPERM;
 }
 
 /* ---- hello ---- */

@@ -1,23 +1,23 @@
 /*
- * Wire format and key derivation for the peer handshake.
+ * Wire format of the peer handshake.
  *
- * Each side first sends a plaintext preamble, starting with the dialing side:
+ * If the nodes use TLS (see tls.h), the TLS handshake comes first, and TLS protects everything that
+ * this file describes. Each side first sends a preamble, starting with the dialing side:
  *
  *   offset size (little-endian)
  *        0    4  PEER_HANDSHAKE_MAGIC
  *        4    1  highest protocol version that the sender supports
  *        5    1  lowest protocol version that the sender supports
- *        6    2  flags: bit 0 means encrypted
- *        8   32  ephemeral X25519 public key if encrypted, otherwise zero
+ *        6    2  flags: bit 1 means that the sender uses TLS; builds that predate TLS between peers
+ *                set bit 0 if they have a cluster key
+ *        8   32  zero
  *
  * The connection uses the highest version that both sides support. Old builds without version
  * negotiation send 2 and 0 in the two version fields. They are rejected because they skip log
  * entries that they do not understand.
  *
- * On an encrypted connection, both sides derive one key per direction from the key exchange, both
- * preambles and the cluster key. A node without the cluster key can neither decrypt nor forge
- * records, and records cannot be replayed on another connection. Past connections stay secret even
- * if the cluster key leaks later (forward secrecy).
+ * If only one side uses TLS, the accepting side responds with an unencrypted preamble and closes
+ * the connection. Both sides can then report the mismatch.
  *
  * All further data is framed (see frame.h). The dialing side sends HELLO. The accepting side
  * validates it and responds with WELCOME, which the dialing side validates in turn. The payloads
@@ -45,8 +45,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/ipc/control.h"
-#include "raftd/peer/encryption.h"
+#include "common/err.h"
 #include "raftd/peer/identity.h"
 
 #define PEER_HANDSHAKE_VERSION_MIN    3u
@@ -67,23 +66,19 @@ enum peer_channel {
     PEER_CHANNEL_SNAPSHOT = 2,
 };
 
-/*
- * The first bytes that this node sends in the handshake (the preamble), and the secret key for the
- * public key that they contain.
- */
+/* The first bytes that this node sends in the handshake (the preamble). */
 struct peer_preamble {
     uint8_t bytes[PEER_HANDSHAKE_PREAMBLE_BYTES];
-    uint8_t secret[crypto_scalarmult_SCALARBYTES]; /* Must be wiped after use. */
 };
 
-/* Builds the local preamble. If `encrypted` is true, generates a new key pair. */
-void peer_handshake_codec_make_preamble(bool encrypted, struct peer_preamble *out);
+/* Builds the local preamble. */
+void peer_handshake_codec_make_preamble(bool uses_tls, struct peer_preamble *out);
 
 /*
  * Validates the remote preamble. Returns MS_EPROTO if it is malformed, MS_EUNAVAILABLE if the
- * two sides have no protocol version in common, and MS_EPERM if only one side uses encryption.
+ * two sides have no protocol version in common, and MS_EPERM if only one side uses TLS.
  */
-int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool encrypted);
+int peer_handshake_codec_check_preamble(const uint8_t *preamble, bool uses_tls);
 
 /*
  * Returns the highest protocol version that both this build and the sender of `preamble` support,
@@ -97,14 +92,6 @@ unsigned peer_handshake_codec_negotiate(const uint8_t *preamble);
  */
 void peer_handshake_codec_describe_mismatch(const uint8_t *preamble,
                                             char text[PEER_HANDSHAKE_TEXT_MAX]);
-
-/*
- * Derives the keys of an encrypted connection and wipes the secret in `mine`. `theirs` must be a
- * validated preamble. Returns MS_EPROTO if the remote public key is invalid.
- */
-int peer_handshake_codec_derive_keys(const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES],
-                                     struct peer_preamble *mine, const uint8_t *theirs, bool dialed,
-                                     struct peer_encryption_keys *out);
 
 /* Encodes a hello into dst, which must hold PEER_HANDSHAKE_HELLO_BYTES bytes. */
 void peer_handshake_codec_put_hello(const struct peers_hello *hello, enum peer_channel channel,

@@ -30,7 +30,7 @@ void peers_handle_closed(struct peers *peers)
         void (*closed)(void *ctx) = peers->closed;
         void *ctx = peers->closed_ctx;
 
-        sodium_memzero(peers->options.key, sizeof(peers->options.key));
+        peer_tls_destroy(peers->tls);
         free(peers);
         closed(ctx);
     }

@@ -446,6 +446,18 @@ Test(config, non_loopback_peers_require_a_cluster_key)
     cr_assert_eq(load("--cluster", "http://10.0.0.1:1", "--cluster-key-file", "key", NULL), MS_OK);
 }
 
+Test(config, https_peer_urls_require_complete_credentials)
+{
+    assert_rejected(load("--cluster", "https://127.0.0.1:1", NULL), "means TLS");
+    assert_rejected(load("--peer-tls-cert=c", "--peer-tls-key=k", NULL), "must be set together");
+    assert_rejected(load("--peer-tls-ca=a", NULL), "must be set together");
+    assert_rejected(load("--cluster-key-file=k", "--peer-tls-allowed-names=n", NULL),
+                    "--peer-tls-allowed-names requires --peer-tls-cert");
+    cr_assert_eq(load("--cluster=https://10.0.0.1:1", "--peer-tls-cert=c", "--peer-tls-key=k",
+                      "--peer-tls-ca=a", NULL),
+                 MS_OK);
+}
+
 Test(config, a_node_finds_its_own_url)
 {
     static const char cluster[] = "http://[::1]:1,http://[::1]:2";

@@ -120,6 +120,8 @@ Test(member_rules, unusable_ids_and_urls_are_rejected)
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 2, "http://a:1,http://b:2"), MS_MEMBER_INVALID);
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 2, "http://10.0.0.7:9021"), MS_MEMBER_INVALID);
     expect_text(&world, "cluster key");
+    cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 2, "https://127.0.0.1:7"), MS_MEMBER_INVALID);
+    expect_text(&world, "means TLS");
     cr_assert_eq(goal(&world, (enum ms_member_operation)0, 2, ""), MS_MEMBER_INVALID);
     cr_assert_eq(goal(&world, (enum ms_member_operation)7, 2, ""), MS_MEMBER_INVALID);
 }

@@ -12,7 +12,5 @@ Test(peer_connection, missing_key_is_not_reported_as_a_key_mismatch)
         .peers = &peers, .status = MS_EPERM, .broken_in_state = PEER_CONNECTION_HANDSHAKING};
 
     cr_assert_str_eq(peer_connection_error_text(&incoming),
-                     "a cluster key is required for non-loopback addresses");
-    peers.options.has_key = true;
-    cr_assert_str_eq(peer_connection_error_text(&incoming), "cluster key mismatch");
+                     "a cluster key or a peer certificate is required for non-loopback addresses");
 }

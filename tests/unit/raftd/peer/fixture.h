@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "raftd/peer/peers.h"
 #include "tests/timeouts.h"
+#include "tests/tls_bundle.h"
 #include "tests/unit/raftd/heap_fixture.h"
 
 #define FIXTURE_NODES        3
@@ -37,6 +38,7 @@ struct fixture_node {
     uint64_t cluster_id;
     raft_index conf_index;
     struct peers_options options;
+    struct test_credentials credentials; /* Used if options.uses_tls is true. */
     struct peers_events events;
     /*
      * Indexed by peer id. Each element says that this node accepts the peer's connection, or gives
@@ -71,7 +73,6 @@ struct network {
     uv_loop_t loop;
     uv_timer_t timer;
     bool timed_out;
-    bool has_key;
     struct fixture_node nodes[FIXTURE_NODES]; /* Indexed by node id - 1. */
 };
 
@@ -233,6 +234,17 @@ static inline int fixture_listen(uint16_t *port)
     return fd;
 }
 
+/* Passes a running node's `credentials` to its transport. */
+static inline void network_load_credentials(struct network *network, node_id id)
+{
+    struct fixture_node *node = network_node(network, id);
+    const int fd = test_bundle_create(&node->credentials);
+    struct ms_err err = {0};
+
+    cr_assert_eq(peers_set_credentials(node->peers, fd, "", &err), MS_OK, "%s", err.text);
+    (void)close(fd);
+}
+
 /* Starts or restarts a node. The node listens but has no members yet. */
 static inline void network_start(struct network *network, node_id id)
 {
@@ -241,6 +253,9 @@ static inline void network_start(struct network *network, node_id id)
 
     cr_assert_null(node->peers);
     cr_assert_eq(peers_create(&node->options, &node->peers, &err), MS_OK, "%s", err.text);
+    if (node->options.uses_tls) {
+        network_load_credentials(network, id);
+    }
     cr_assert_eq(peers_add_listener(node->peers, fixture_listen(&node->port), &err), MS_OK, "%s",
                  err.text);
 }
@@ -303,7 +318,6 @@ static inline struct network *network_create_idle(bool has_key)
     cr_assert_eq(uv_loop_init(&network->loop), 0);
     cr_assert_eq(uv_timer_init(&network->loop, &network->timer), 0);
     network->timer.data = network;
-    network->has_key = has_key;
     for (node_id id = 1; id <= FIXTURE_NODES; id++) {
         struct fixture_node *node = network_node(network, id);
 
@@ -311,6 +325,7 @@ static inline struct network *network_create_idle(bool has_key)
         node->id = id;
         node->data_id = 100 + id;
         node->cluster_id = 7;
+        node->credentials.files[MS_TLS_CLUSTER_KEY] = TEST_KEY_A;
         node->events = (struct peers_events){
             .fill_hello = fixture_fill_hello,
             .validate = fixture_validate,
@@ -326,8 +341,7 @@ static inline struct network *network_create_idle(bool has_key)
             .loop = &network->loop,
             .alloc = heap,
             .self = id,
-            .has_key = has_key,
-            .key = {1, 2, 3},
+            .uses_tls = has_key,
             .heartbeat_ms = FIXTURE_HEARTBEAT_MS,
             .events = &node->events,
         };

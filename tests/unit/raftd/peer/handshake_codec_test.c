@@ -1,5 +1,5 @@
 /*
- * Tests for the handshake's key exchange and wire format.
+ * Tests for the handshake's wire format.
  */
 #include "raftd/peer/handshake_codec.h"
 
@@ -8,88 +8,18 @@
 
 #include "raftd/core/raft.h"
 
-static const uint8_t cluster_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 3};
-
-/* Returns true if both sides derive matching keys, given the preamble that each side receives. */
-static bool keys_agree(struct peer_preamble a, struct peer_preamble b, const uint8_t *seen_by_a,
-                       const uint8_t *seen_by_b, const uint8_t *key_b)
-{
-    struct peer_encryption_keys keys_a;
-    struct peer_encryption_keys keys_b;
-
-    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, seen_by_a, true, &keys_a),
-                 MS_OK);
-    cr_assert_eq(peer_handshake_codec_derive_keys(key_b, &b, seen_by_b, false, &keys_b), MS_OK);
-    cr_assert_neq(memcmp(keys_a.tx, keys_a.rx, sizeof(keys_a.tx)), 0);
-    return memcmp(keys_a.tx, keys_b.rx, sizeof(keys_a.tx)) == 0 &&
-           memcmp(keys_a.rx, keys_b.tx, sizeof(keys_a.rx)) == 0;
-}
-
-Test(peer_handshake, both_sides_find_the_same_keys)
-{
-    struct peer_preamble a;
-    struct peer_preamble b;
-    struct peer_preamble c;
-    uint8_t other_key[MS_CLUSTER_KEY_BYTES] = {1, 2, 4};
-
-    cr_assert_geq(sodium_init(), 0);
-    peer_handshake_codec_make_preamble(true, &a);
-    peer_handshake_codec_make_preamble(true, &b);
-    peer_handshake_codec_make_preamble(true, &c);
-    cr_assert_neq(memcmp(a.bytes, b.bytes, sizeof(a.bytes)), 0);
-    cr_assert(keys_agree(a, b, b.bytes, a.bytes, cluster_key));
-    cr_assert_not(keys_agree(a, b, b.bytes, a.bytes, other_key),
-                  "different cluster keys must not agree");
-    cr_assert_not(keys_agree(a, b, c.bytes, a.bytes, cluster_key),
-                  "a man in the middle must break key agreement");
-}
-
-Test(peer_handshake, the_secret_is_wiped_after_use)
-{
-    static const uint8_t zero[32];
-    struct peer_preamble a;
-    struct peer_preamble b;
-    struct peer_encryption_keys keys;
-
-    cr_assert_geq(sodium_init(), 0);
-    peer_handshake_codec_make_preamble(true, &a);
-    peer_handshake_codec_make_preamble(true, &b);
-    cr_assert_eq(peer_handshake_codec_derive_keys(cluster_key, &a, b.bytes, true, &keys), MS_OK);
-    cr_assert_arr_eq(a.secret, zero, sizeof(zero));
-}
-
-/* A small-order public key makes the shared secret zero for every local key. */
-Test(peer_handshake, a_key_of_small_order_is_rejected)
-{
-    struct peer_preamble mine;
-    struct peer_preamble theirs;
-    struct peer_encryption_keys keys;
-
-    cr_assert_geq(sodium_init(), 0);
-    for (uint8_t low = 0; low < 2; low++) {
-        peer_handshake_codec_make_preamble(true, &mine);
-        peer_handshake_codec_make_preamble(true, &theirs);
-        memset(theirs.bytes + 8, 0, 32);
-        theirs.bytes[8] = low;
-        cr_assert_eq(
-            peer_handshake_codec_derive_keys(cluster_key, &mine, theirs.bytes, true, &keys),
-            MS_EPROTO);
-    }
-}
-
 Test(peer_handshake, preamble_mismatches_have_distinct_errors)
 {
     struct peer_preamble plain;
     struct peer_preamble encrypted;
 
-    cr_assert_geq(sodium_init(), 0);
     peer_handshake_codec_make_preamble(false, &plain);
     peer_handshake_codec_make_preamble(true, &encrypted);
     cr_assert_eq(peer_handshake_codec_check_preamble(plain.bytes, false), MS_OK);
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_OK);
     cr_assert_eq(peer_handshake_codec_check_preamble(plain.bytes, true), MS_EPERM);
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, false), MS_EPERM);
-    encrypted.bytes[6] |= 2;
+    encrypted.bytes[6] |= 4;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
     encrypted.bytes[4]--;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EUNAVAILABLE);
@@ -120,6 +50,16 @@ Test(peer_handshake, build_without_negotiation_is_rejected)
     cr_assert_eq(peer_handshake_codec_check_preamble(theirs, false), MS_EUNAVAILABLE);
     peer_handshake_codec_describe_mismatch(theirs, text);
     cr_assert_not_null(strstr(text, "without version negotiation"), "%s", text);
+}
+
+Test(peer_handshake, build_with_the_old_encryption_is_rejected)
+{
+    const uint8_t theirs[PEER_HANDSHAKE_PREAMBLE_BYTES] = {'M', 'S', 'P', 'R', 3, 3, 1};
+    char text[PEER_HANDSHAKE_TEXT_MAX];
+
+    cr_assert_eq(peer_handshake_codec_check_preamble(theirs, true), MS_EUNAVAILABLE);
+    peer_handshake_codec_describe_mismatch(theirs, text);
+    cr_assert_not_null(strstr(text, "without TLS between peers"), "%s", text);
 }
 
 Test(peer_handshake, hello_round_trips)

@@ -595,7 +595,7 @@ Test(peers, another_key_keeps_nodes_apart)
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
 
-    two->options.key[0] ^= 1;
+    two->credentials.files[MS_TLS_CLUSTER_KEY] = TEST_KEY_B;
     network_start(network, 1);
     network_start(network, 2);
     network_set_members(network, 1, 2);
@@ -613,7 +613,7 @@ Test(peers, a_key_on_one_side_only_keeps_nodes_apart)
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
 
-    two->options.has_key = false;
+    two->options.uses_tls = false;
     network_start(network, 1);
     network_start(network, 2);
     network_set_members(network, 1, 2);
@@ -638,6 +638,9 @@ Test(peers, invalid_url_does_not_affect_other_members)
     members[1] = network_member(network, 2);
     cr_assert_eq(peers_set_members(network_node(network, 1)->peers, members, 2, &err), MS_EINVAL);
     cr_assert_not_null(strstr(err.text, "192.0.2.1"), "%s", err.text);
+    (void)snprintf(members[0].url, sizeof(members[0].url), "https://127.0.0.1:1");
+    cr_assert_eq(peers_set_members(network_node(network, 1)->peers, members, 2, &err), MS_EINVAL);
+    cr_assert_not_null(strstr(err.text, "means TLS"), "%s", err.text);
     (void)snprintf(members[0].url, sizeof(members[0].url), "nonsense");
     cr_assert_eq(peers_set_members(network_node(network, 1)->peers, members, 2, &err), MS_EINVAL);
     cr_assert_not_null(strstr(err.text, "nonsense"), "%s", err.text);

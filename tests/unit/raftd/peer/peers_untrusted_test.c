@@ -139,6 +139,9 @@ Test(peers_untrusted, random_bytes_close_the_connection)
 
             peer_handshake_codec_make_preamble(true, &preamble);
             memcpy(bytes, preamble.bytes, sizeof(preamble.bytes));
+        } else {
+            /* Start the others with the header of a TLS handshake record and of a ClientHello. */
+            memcpy(bytes, "\x16\x03\x01\x00\xc3\x01\x00\x00\xbf", 9);
         }
         raw_client_send(fd, bytes, sizeof(bytes));
         network_until(network, raw_client_is_closed(fd));
@@ -152,8 +155,14 @@ Test(peers_untrusted, random_bytes_close_the_connection)
 
 Test(peers_untrusted, unexpected_frame_closes_the_connection)
 {
-    static const uint8_t types[] = {
-        0, PEER_FRAME_WELCOME, PEER_FRAME_PING, PEER_FRAME_MESSAGE, PEER_FRAME_OFFER, 14, 255};
+    static const uint8_t types[] = {0,
+                                    PEER_FRAME_WELCOME,
+                                    PEER_FRAME_PING,
+                                    PEER_FRAME_MESSAGE,
+                                    PEER_FRAME_OFFER,
+                                    PEER_FRAME_INTRODUCTION,
+                                    15,
+                                    255};
 
     for (size_t i = 0; i < sizeof(types); i++) {
         struct network *network = network_create(false, 2);
@@ -521,19 +530,43 @@ Test(peers_untrusted, recorded_connection_cannot_be_replayed)
     wiretap_destroy(&tap, network);
 }
 
-/* Flipping a bit anywhere in the stream must be detected. */
+/*
+ * Returns true if a byte is part of the version or the length in a TLS record's header.
+ * TLS ignores the version of an unencrypted record. A larger length only makes the receiver
+ * wait until the connection times out.
+ */
+static bool is_unchecked(const uint8_t *stream, size_t at)
+{
+    size_t record = 0;
+    size_t next = 0;
+
+    while (next <= at) {
+        record = next;
+        next += 5 + (size_t)(stream[record + 3] << 8 | stream[record + 4]);
+    }
+    return at > record && at < record + 5;
+}
+
+/* Flipping a bit anywhere else in the stream must be detected. */
 Test(peers_untrusted, a_changed_byte_ends_the_connection)
 {
+    static uint8_t unmodified[WIRE_BYTES_MAX];
     size_t length = 0;
     size_t flips = 0;
 
-    for (size_t at = 0; at == 0 || at < length; at += 1 + at / 40) {
+    for (size_t at = 0; at == 0 || at < length; at += 7) {
         struct wiretap tap;
-        struct network *network = wiretap_create(&tap);
-        struct fixture_node *one = network_node(network, 1);
-        struct fixture_node *two = network_node(network, 2);
+        struct network *network;
+        struct fixture_node *one;
+        struct fixture_node *two;
         bool first = length == 0;
 
+        if (!first && is_unchecked(unmodified, at)) {
+            continue;
+        }
+        network = wiretap_create(&tap);
+        one = network_node(network, 1);
+        two = network_node(network, 2);
         tap.flip_at = first ? SIZE_MAX : at;
         wiretap_begin(&tap, network);
         network_until(network, one->connected[2] == 1 || (tap.recorded_bytes > 0 && !tap.open));
@@ -545,7 +578,7 @@ Test(peers_untrusted, a_changed_byte_ends_the_connection)
         if (first) {
             cr_assert_eq(two->message_count, 1, "an unmodified message must arrive");
             length = tap.recorded_bytes;
-            at = 0;
+            memcpy(unmodified, tap.recorded, length);
         } else {
             cr_assert_eq(two->message_count, 0, "byte %zu was changed", at);
             cr_assert_eq(stats_of(network, 2).connections_rejected +
