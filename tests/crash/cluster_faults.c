@@ -354,6 +354,12 @@ static void remove_member(struct faults *faults, size_t position, bool done)
     if (!done) {
         cluster_members_remove(faults->clients, position);
     }
+    if (!node_wait_gone(node->pid, LEAVE_DEADLINE_MS)) {
+        /* A node that has not received the log yet cannot know that it was ever a member. */
+        check_that(node_log_has(node, "a peer does not know this node; add it as a member first"),
+                   "removed node %zu did not exit", position + 1);
+        (void)kill(node->pid, SIGTERM);
+    }
     status = node_wait_exit(node, LEAVE_DEADLINE_MS);
     check_that(status == 0, "removed node %zu exited with status %d", position + 1, status);
     faults->nodes[position].member = false;
