@@ -115,6 +115,7 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
                       const uint8_t *bytes, size_t len_bytes)
 {
     struct store_backup *backup = find_sent(store, chunk->request);
+    struct store_result denial;
 
     if (backup == NULL) {
         return true; /* the request for this backup chunk was canceled or timed out */
@@ -126,6 +127,12 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
     if (chunk->offset != backup->offset || len_bytes == 0 || chunk->size_bytes < chunk->offset ||
         len_bytes > chunk->size_bytes - chunk->offset) {
         return false;
+    }
+    /* Authorize every chunk, because the snapshot can be newer than the request for it. */
+    if (!store_authorize(store, backup->user, &(struct ms_auth_request){.need = MS_NEED_ROOT},
+                         &denial)) {
+        call_finish(&backup->call, &denial);
+        return true;
     }
     backup->offset += len_bytes;
     call_finish(&backup->call,

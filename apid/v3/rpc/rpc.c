@@ -295,6 +295,7 @@ void rpc_read_backup(struct rpc *rpc, rpc_next *next)
     if (!rpc->has_client_deadline) {
         rpc->backup.call.deadline = ms_clock_add_ms(ms_clock_now(), BACKUP_CHUNK_TIMEOUT_MS);
     }
+    rpc->backup.user = rpc->user;
     store_read_backup(rpc->v3->store, &rpc->backup);
 }
 

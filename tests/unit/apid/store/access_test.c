@@ -163,6 +163,27 @@ Test(access, remote_read_is_not_denied_by_an_outdated_auth_state)
     cr_assert_eq(code, MS_RESULT_OK);
 }
 
+Test(access, a_backup_is_authorized_when_its_data_arrives)
+{
+    struct store_backup backup = {.call = {.done = on_read, .deadline = {.ns = UINT64_MAX}}};
+    struct ms_backup_chunk chunk = {.size_bytes = 1};
+    struct ms_ipc_message message;
+    struct ms_backup_read read;
+
+    open_remote_store();
+    store_read_backup(fixture.apid.store, &backup);
+    message = fixture_message(&fixture.storaged, MS_IPC_BACKUP_READ);
+    memcpy(&read, message.body, sizeof(read));
+    chunk.request = read.request;
+    enable_authentication();
+    send_auth_state();
+    fixture_send_ipc(&fixture.storaged, MS_IPC_BACKUP_CHUNK, &chunk, sizeof(chunk), "x", 1);
+    fixture_run_once();
+    cr_assert(is_done);
+    cr_assert_eq(code, MS_RESULT_NO_CREDENTIALS);
+    store_end_backup(fixture.apid.store, &backup);
+}
+
 Test(access, an_older_auth_state_is_ignored)
 {
     open_remote_store();
