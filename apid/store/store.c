@@ -146,11 +146,11 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 
         out->is_open = view_meta(&store->view, &meta) == MS_OK;
         out->applied = meta.applied;
+    } else {
         /*
          * only storaged can open RocksDB, so use the applied index that storaged writes to the
          * shared metrics page
          */
-    } else {
         out->is_open = store->barrier.store_open;
         out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,
                                        MS_METRIC_STORE_APPLIED);

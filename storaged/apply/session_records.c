@@ -36,7 +36,7 @@ uint64_t session_slot_encode(struct op_outcome outcome)
 struct op_outcome session_slot_decode(uint64_t slot)
 {
     const unsigned flags = (unsigned)(slot & 0xff) >> CODE_BITS;
-    const bool is_high = flags == HIGH_CODE_FLAGS;
+    const bool is_high = (flags & HIGH_CODE_FLAGS) == HIGH_CODE_FLAGS;
 
     return (struct op_outcome){
         .revision = slot >> 8,

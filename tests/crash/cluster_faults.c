@@ -440,13 +440,10 @@ static void transfer_leadership(struct faults *faults)
                    faults->cluster->nodes[to].id);
     faults->transfer_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     check_that(faults->transfer_fd >= 0, "socket: %s", strerror(errno));
+    /* Ignore a failure to connect, which means that the node is not listening yet. */
     if (connect(faults->transfer_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
         send(faults->transfer_fd, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line)) {
         faults->transfers++;
-        /*
-         * Ignore a failure to connect, which means that the node has just started and is not
-         * listening yet.
-         */
     }
 }
 

@@ -31,8 +31,8 @@ enum lin_condition {
 };
 
 enum lin_outcome {
-    LIN_UNKNOWN =
-        0, /* No response arrived. The operation might take effect at any later time, or never. */
+    /* No response arrived. The operation might take effect at any later time, or never. */
+    LIN_UNKNOWN = 0,
     LIN_DONE = 1,     /* HTTP 200 or 204. */
     LIN_ABSENT = 2,   /* HTTP 404: GET or DELETE of a key that does not exist. */
     LIN_REJECTED = 3, /* HTTP 412: the precondition did not hold. */

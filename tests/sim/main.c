@@ -39,8 +39,8 @@ static const uint64_t regressions[] = {
      * A node overwrote log entries, and treated the new entries as durable when only the old ones
      * had been written.
      */
-    /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
     416,
+    /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
     1326,
     /* A leader that was not a voter kept serving reads while another node was the leader. */
     1000156,

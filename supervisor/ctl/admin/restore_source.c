@@ -143,8 +143,8 @@ int restore_source_open_best(const struct restore_source_env *env, char *const n
         rc = open_source(env, names[i], &next, err);
         if (rc == MS_OK) {
             rc = compare(&next, &best, err);
-            /* Skip the corrupt source, because another source may still be valid. */
         } else if (rc == MS_ECORRUPT) {
+            /* Skip the corrupt source, because another source may still be valid. */
             (void)fprintf(stderr, "skipping %s: %s\n", names[i], err->text);
             rc = MS_OK;
         }

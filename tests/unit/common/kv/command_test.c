@@ -32,8 +32,10 @@ Test(command, round_trip_keeps_every_field)
     size_t len_bytes = ms_command_encoded_bytes(&in);
 
     cr_assert_eq(len_bytes, MS_COMMAND_HEADER_BYTES + in.key_bytes + in.value_bytes);
+    in.user = 7;
     ms_command_encode(&in, data);
     cr_assert_eq(ms_command_decode(data, len_bytes, &out), MS_OK);
+    cr_assert_eq(out.user, in.user);
     cr_assert_eq(out.id.client_id, in.id.client_id);
     cr_assert_eq(out.id.seq, in.id.seq);
     cr_assert_eq(out.ack_seq, in.ack_seq);
@@ -147,7 +149,6 @@ Test(command, invalid_fields_are_corrupt)
         {1, 4, "unknown kind"},
         {2, 4, "unknown condition"},
         {3, 1, "padding"},
-        {44, 1, "long padding"},
         {1, MS_COMMAND_DELETE, "delete with a value"},
         {1, MS_COMMAND_COMPACT, "compact with a key"},
     };
