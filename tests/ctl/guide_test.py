@@ -11,9 +11,11 @@ GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/authentication.md"
 # The guide is tested up to this heading.
 END = "\n## Identifying a user\n"
 
+# gRPC for Python sends a token only over TLS. The node's own certificate names no user.
 PYTHON_CLIENT = """
 import sys, etcd3
-client = etcd3.client("127.0.0.1", int(sys.argv[1]), user="alice", password=open("alice.password").read().strip())
+client = etcd3.client("127.0.0.1", int(sys.argv[1]), ca_cert="ca.crt", cert_cert="node.crt", cert_key="node.key",
+                      user="alice", password=open("alice.password").read().strip())
 print(client.get("/app/greeting")[0].decode())
 """
 
@@ -23,7 +25,8 @@ class Guide(Case):
     def start_node(self, *options):
         node = self.start_server(NODE, f"--port={self.port}", f"--cluster=http://127.0.0.1:{self.peer_port}",
                                  f"--memory-dir={self.dir}", "--memory-limit=512M", *options)
-        until(lambda: "cluster_version\": 2" in re.sub(r":\s*", ": ", self.ctl("--json", "status")))
+        socket, = pathlib.Path(self.dir).glob("*/1/admin.sock")
+        until(lambda: self.json("-S", socket, "status")[0]["node"]["cluster_version"] >= 2)
         return node
 
     def run_transcript(self, transcript):
@@ -45,10 +48,10 @@ class Guide(Case):
         for kind, text in blocks:
             if kind == "console":
                 self.run_transcript(text)
-                continue
-            self.assertEqual(self.execute("/usr/bin/python3", "-c", PYTHON_CLIENT, str(self.port)), "hello\n")
-            self.assertEqual(node.stop(), 0)
-            node = self.start_node(*shlex.split(text)[1:])
+            else:
+                self.assertEqual(node.stop(), 0)
+                node = self.start_node(*shlex.split(text)[1:])
+        self.assertEqual(self.execute("/usr/bin/python3", "-c", PYTHON_CLIENT, str(self.port)), "hello\n")
 
 
 if __name__ == "__main__":
