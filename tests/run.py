@@ -161,7 +161,7 @@ class Criterion(Job):
 # These system tests assert on elapsed time, so they need the machine to themselves.
 TIMED_SUITES = ("failover", "stall", "partition")
 # These system tests apply to both storage engines, and run a second time on RocksDB.
-ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full")
+ROCKSDB_SUITES = ("rest", "recovery", "supervise", "disk_full", "auth", "auth_cluster")
 # These unit tests iterate over many cases. They start first, and `make test-quick` omits them.
 SLOW_UNIT_TESTS = ("/differential", "/log/store_crash", "/wal/recover")
 

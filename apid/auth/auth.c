@@ -14,6 +14,11 @@ struct auth {
     struct passwords *passwords;
     struct ms_queue waiting; /* the calls whose password job is pending */
     struct ms_instant expire_at;
+    /*
+     * True once this process has seen an up-to-date auth state. Before that, storaged might still
+     * be replaying the log entries that add the users and enable authentication.
+     */
+    bool has_caught_up;
     uint8_t public_key[crypto_sign_PUBLICKEYBYTES];
     uint8_t secret_key[crypto_sign_SECRETKEYBYTES];
     struct secret_cache tokens;
@@ -23,7 +28,6 @@ struct auth {
 static void read_status(const struct auth *auth, struct ms_raft_status *out)
 {
     if (ms_status_page_read(auth->options.status_page, false, out) != MS_OK) {
-        out->leader = 0;
         out->cluster_id = 0;
     }
 }
@@ -61,7 +65,8 @@ static struct identity identify_token(struct auth *auth, const struct ms_auth *s
         return invalid;
     }
     read_status(auth, &status);
-    invalid.suggests_newer_state = token.claims.key_id >= state->next_id;
+    invalid.suggests_newer_state =
+        token.claims.key_id >= state->next_id || token.claims.user >= state->next_id;
     if (token.claims.cluster_id != status.cluster_id || !are_claims_current(state, &token.claims) ||
         !token_is_signed_by(
             &token,
@@ -72,13 +77,13 @@ static struct identity identify_token(struct auth *auth, const struct ms_auth *s
     return (struct identity){.user = token.claims.user};
 }
 
-static struct identity identify_certificate(const struct ms_auth *state,
+static struct identity identify_certificate(const struct auth *auth, const struct ms_auth *state,
                                             const struct http_exchange *exchange)
 {
     struct request_text name = {0};
     const struct ms_auth_row *user;
 
-    if (state->count > 0) {
+    if (state->count > 0 || !auth->has_caught_up) {
         name = http_client_name(exchange);
     }
     if (name.len_bytes == 0) {
@@ -87,7 +92,8 @@ static struct identity identify_certificate(const struct ms_auth *state,
     user = ms_auth_find(state, MS_AUTH_ADD_USER,
                         (struct ms_auth_bytes){(const uint8_t *)name.data, name.len_bytes});
     if (user == NULL) {
-        return (struct identity){.code = MS_RESULT_PERMISSION_DENIED};
+        return (struct identity){.code = MS_RESULT_PERMISSION_DENIED,
+                                 .suggests_newer_state = !auth->has_caught_up};
     }
     return (struct identity){.user = (uint32_t)user->node.id};
 }
@@ -111,7 +117,7 @@ static struct identity identify_password(const struct auth *auth, const struct m
         return (struct identity){.user = (uint32_t)user->node.id};
     }
     return (struct identity){.code = MS_RESULT_WRONG_PASSWORD,
-                             .suggests_newer_state = user != NULL};
+                             .suggests_newer_state = user != NULL || !auth->has_caught_up};
 }
 
 /* `previous` is the user that was identified earlier for the same request or stream, or 0. */
@@ -128,7 +134,7 @@ static struct identity identify(struct auth *auth, struct http_exchange *exchang
     credentials_parse(http_credentials(exchange), credentials);
     switch (credentials->kind) {
     case CREDENTIALS_NONE:
-        return identify_certificate(state, exchange);
+        return identify_certificate(auth, state, exchange);
     case CREDENTIALS_TOKEN:
         return identify_token(auth, state, credentials->token);
     case CREDENTIALS_PASSWORD:
@@ -188,6 +194,10 @@ static void on_synced(void *ctx, const struct store_result *result)
 
     call->pending = NULL;
     call->has_synced = true;
+    call->sync_status = result->status;
+    if (result->status == STORE_OK && !call->barrier.serializable) {
+        call->auth->has_caught_up = true;
+    }
     if (store_auth(call->auth->options.store) == NULL) {
         fail_with_status(call, STORE_CLOSED);
     } else if (result->status != STORE_OK && call->is_linearizable) {
@@ -198,19 +208,18 @@ static void on_synced(void *ctx, const struct store_result *result)
 }
 
 /*
- * Brings the auth state up to date, and then calls `resume`. Without a leader, only waits until the
+ * Brings the auth state up to date, and then calls `resume`. During an outage, only waits until the
  * local state is available, so that operators can still log in to a cluster that has lost its
  * quorum.
  */
 static void sync_state(struct auth_call *call, void (*resume)(struct auth_call *call))
 {
-    struct ms_raft_status status;
+    const bool is_in_outage = store_outage(call->auth->options.store) != MS_OUTAGE_NONE;
 
-    read_status(call->auth, &status);
     call->resume = resume;
     call->barrier = (struct store_read_request){
         .call = {.done = on_synced, .ctx = call, .deadline = call->deadline},
-        .serializable = status.leader == 0 && !call->is_linearizable};
+        .serializable = is_in_outage && !call->is_linearizable};
     call->pending = &call->barrier.call;
     store_read(call->auth->options.store, &call->barrier);
 }
@@ -230,12 +239,11 @@ static void on_password_done(struct password_job *job, int rc)
 }
 
 /* Verifies call->job.attempt, sets call->user if the password is correct, and calls `resume`. */
-static void verify_password(struct auth_call *call, const struct ms_auth_row *user,
-                            void (*resume)(struct auth_call *call))
+static void verify_password(struct auth_call *call, void (*resume)(struct auth_call *call))
 {
     call->resume = resume;
     call->job.done = on_password_done;
-    if (passwords_verify(call->auth->passwords, &call->job, user) == MS_OK) {
+    if (passwords_verify(call->auth->passwords, &call->job) == MS_OK) {
         ms_queue_append(&call->auth->waiting, &call->waiting);
     } else {
         fail_with_status(call, STORE_BUSY);
@@ -259,8 +267,24 @@ static bool try_password(struct auth_call *call, const struct ms_auth *state,
         return false;
     }
     call->job.attempt = attempt_of(call->exchange, &call->credentials);
-    verify_password(call, user, resume);
+    verify_password(call, resume);
     return true;
+}
+
+/*
+ * Returns true if an outage keeps this member from checking credentials that another member might
+ * accept. The client must then not be told that its credentials are wrong.
+ */
+static bool is_state_too_old(const struct auth_call *call, const struct ms_auth *state,
+                             const struct identity *identity)
+{
+    if (!identity->suggests_newer_state ||
+        (!call->barrier.serializable && call->sync_status == STORE_OK)) {
+        return false;
+    }
+    return identity->code == MS_RESULT_INVALID_TOKEN ||
+           (identity->code == MS_RESULT_WRONG_PASSWORD && !state->is_enabled &&
+            !call->auth->has_caught_up);
 }
 
 static void admit(struct auth_call *call)
@@ -269,6 +293,7 @@ static void admit(struct auth_call *call)
     const struct ms_auth *state = store_auth(store);
     struct store_result denial;
     struct identity identity;
+    bool is_permitted;
 
     if (!call->has_synced && (state == NULL || call->is_linearizable)) {
         sync_state(call, admit);
@@ -279,11 +304,15 @@ static void admit(struct auth_call *call)
     if (state->is_enabled && identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
         return;
     }
-    if (store_authorize(store, identity.user, &call->request, &denial) &&
-        (call->has_synced || !identity.suggests_newer_state)) {
-        succeed(call, "");
-    } else if (!call->has_synced) {
+    is_permitted = store_authorize(store, identity.user, &call->request, &denial);
+    if (!call->has_synced && (!is_permitted || identity.suggests_newer_state)) {
         sync_state(call, admit);
+    } else if (is_state_too_old(call, state, &identity)) {
+        fail_with_status(call, STORE_NO_LEADER);
+    } else if (is_permitted) {
+        succeed(call, "");
+    } else if (identity.code != MS_RESULT_NO_CREDENTIALS && call->sync_status != STORE_OK) {
+        fail_with_status(call, call->sync_status); /* A newer state might permit the request. */
     } else if (identity.code != MS_RESULT_OK) {
         reject(call, identity.code);
     } else {
@@ -367,7 +396,7 @@ static void check_login(struct auth_call *call)
                attempt->password.len_bytes > MS_PASSWORD_BYTES_MAX) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
     } else {
-        verify_password(call, ms_auth_find(state, MS_AUTH_ADD_USER, attempt->name), issue_token);
+        verify_password(call, issue_token);
     }
 }
 
@@ -433,7 +462,7 @@ void auth_pump(struct auth *auth, struct ms_instant now)
         auth->expire_at = ms_clock_add_ms(now, EXPIRE_INTERVAL_MS);
         expire(auth, now);
     }
-    passwords_pump(auth->passwords, now);
+    passwords_pump(auth->passwords, store_auth(auth->options.store), now);
 }
 
 int auth_next_due_ms(const struct auth *auth, struct ms_instant now)

@@ -6,7 +6,7 @@
  * name of the client certificate. While authentication is disabled, no request is rejected.
  *
  * This member's copy of the users and roles can lag behind the cluster. Before a request is
- * rejected, the copy is therefore brought up to date, if a leader is available, and the request is
+ * rejected, the copy is therefore brought up to date, except during an outage, and the request is
  * checked again. A user that was just added through another member is thus accepted.
  */
 #ifndef METASTORE_APID_AUTH_AUTH_H
@@ -48,7 +48,8 @@ struct auth_call {
     struct auth *auth;
     void (*resume)(struct auth_call *call); /* the step that follows the pending store call */
     bool has_synced;
-    bool has_failed_password; /* true if `job` has found the password to be wrong */
+    enum store_status sync_status; /* the reason why the auth state could not be updated, if any */
+    bool has_failed_password;      /* true if `job` has found the password to be wrong */
     struct store_call *pending;
     struct ms_queue_node waiting; /* linked while `job` is pending */
     struct password_job job;

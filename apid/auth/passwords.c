@@ -82,24 +82,41 @@ static bool is_verified(const struct passwords *passwords, uint32_t user,
 
 /* ---- login queues ---- */
 
+static uint64_t origin_id(const struct passwords *passwords, const struct password_attempt *attempt)
+{
+    return ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address));
+}
+
+static struct origin *find_origin(const struct passwords *passwords, uint64_t id)
+{
+    struct ms_id_node *node = ms_hash_table_find_id(&passwords->origins, id);
+
+    return node != NULL ? MS_CONTAINER_OF(node, struct origin, node) : NULL;
+}
+
+static struct login_queue *find_queue(const struct passwords *passwords, uint64_t id)
+{
+    struct ms_id_node *node = ms_hash_table_find_id(&passwords->queues, id);
+
+    return node != NULL ? MS_CONTAINER_OF(node, struct login_queue, node) : NULL;
+}
+
+/*
+ * Returns the ID of the attempt's queue, which might not exist yet. The shared queue of an address
+ * has the ID of that address. Removing an old queue instead would let an attacker end a delay.
+ */
 static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
 {
     const uint64_t parts[] = {
-        ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes),
-        ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address))};
+        origin_id(passwords, attempt),
+        ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes)};
+    const uint64_t own_id = ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
+    const struct origin *origin = find_origin(passwords, parts[0]);
 
-    return ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
-}
-
-static struct login_queue *find_queue(const struct passwords *passwords,
-                                      const struct password_attempt *attempt)
-{
-    struct ms_id_node *node =
-        passwords->queues.count > 0
-            ? ms_hash_table_find_id(&passwords->queues, queue_id(passwords, attempt))
-            : NULL;
-
-    return node != NULL ? MS_CONTAINER_OF(node, struct login_queue, node) : NULL;
+    return origin != NULL && origin->queue_count >= PASSWORDS_ADDRESS_QUEUES_MAX &&
+                   find_queue(passwords, own_id) == NULL
+               ? parts[0]
+               : own_id;
 }
 
 static void destroy_queue(struct passwords *passwords, struct login_queue *queue)
@@ -116,47 +133,17 @@ static void destroy_queue(struct passwords *passwords, struct login_queue *queue
     free(queue);
 }
 
-static struct origin *find_origin(const struct passwords *passwords, uint64_t id)
-{
-    struct ms_id_node *node = ms_hash_table_find_id(&passwords->origins, id);
-
-    return node != NULL ? MS_CONTAINER_OF(node, struct origin, node) : NULL;
-}
-
-/*
- * Makes space for a new queue of an address, by removing the oldest idle queue if a limit has been
- * reached. `origin` is NULL if the address has no queues. Returns false if there is no space.
- */
-static bool make_space(struct passwords *passwords, const struct origin *origin)
-{
-    const bool is_origin_full =
-        origin != NULL && origin->queue_count == PASSWORDS_ADDRESS_QUEUES_MAX;
-
-    if (!is_origin_full && passwords->queues.count < PASSWORDS_QUEUES_MAX) {
-        return true;
-    }
-    MS_QUEUE_FOR_EACH(queue, &passwords->idle, struct login_queue, link) {
-        if (!is_origin_full || queue->origin == origin) {
-            destroy_queue(passwords, queue);
-            return true;
-        }
-    }
-    return false;
-}
-
 static int create_queue(struct passwords *passwords, const struct password_attempt *attempt,
-                        struct login_queue **out)
+                        uint64_t id, struct login_queue **out)
 {
-    const uint64_t origin_id =
-        ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address));
-    struct login_queue *queue;
+    struct login_queue *oldest = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link);
+    struct login_queue *queue = calloc(1, sizeof(*queue));
     struct origin *origin;
 
-    if (!make_space(passwords, find_origin(passwords, origin_id))) {
-        return MS_EFULL;
+    if (passwords->queues.count >= PASSWORDS_QUEUES_MAX && oldest != NULL) {
+        destroy_queue(passwords, oldest);
     }
-    queue = calloc(1, sizeof(*queue));
-    origin = find_origin(passwords, origin_id);
+    origin = find_origin(passwords, origin_id(passwords, attempt));
     if (queue != NULL && origin == NULL) {
         origin = calloc(1, sizeof(*origin));
     }
@@ -166,10 +153,10 @@ static int create_queue(struct passwords *passwords, const struct password_attem
     }
     /* Adding cannot fail, because passwords_create() has reserved space in both tables. */
     if (origin->queue_count++ == 0) {
-        origin->node.id = origin_id;
+        origin->node.id = origin_id(passwords, attempt);
         (void)ms_hash_table_add(&passwords->origins, &origin->node.link);
     }
-    queue->node.id = queue_id(passwords, attempt);
+    queue->node.id = id;
     queue->origin = origin;
     ms_queue_init(&queue->jobs);
     ms_queue_append(&passwords->idle, &queue->link);
@@ -284,13 +271,31 @@ static struct password_job *first_job(const struct ms_queue *jobs)
     return MS_QUEUE_FIRST(jobs, struct password_job, node);
 }
 
+/*
+ * Sets job->user and job->hash, and returns the user's ID. Doing this when the job is queued would
+ * make all waiting jobs fail if this member learns of a new user or password a moment later.
+ */
+static uint32_t look_up_user(struct password_job *job, const struct ms_auth *state)
+{
+    const struct ms_auth_row *user = ms_auth_find(state, MS_AUTH_ADD_USER, job->attempt.name);
+
+    job->user = MS_USER_ANONYMOUS;
+    memset(job->hash, 0, sizeof(job->hash));
+    if (user != NULL) {
+        job->user = (uint32_t)user->node.id;
+        memcpy(job->hash, user->value.argument.data, user->value.argument.len_bytes);
+    }
+    return job->user;
+}
+
 /* Completes the leading jobs whose passwords are cached. Makes an empty queue idle. */
-static void advance(struct passwords *passwords, struct login_queue *queue, struct ms_instant now)
+static void advance(struct passwords *passwords, struct login_queue *queue,
+                    const struct ms_auth *state, struct ms_instant now)
 {
     struct password_job *job;
 
     while ((job = first_job(&queue->jobs)) != NULL && queue->ready_at.ns <= now.ns &&
-           is_verified(passwords, job->user, job->attempt.password)) {
+           is_verified(passwords, look_up_user(job, state), job->attempt.password)) {
         complete(job, MS_OK);
     }
     if (job != NULL && queue->ready_at.ns > now.ns) {
@@ -327,7 +332,7 @@ static struct password_job *choose(struct passwords *passwords, struct ms_instan
     return first_job(&best->jobs);
 }
 
-void passwords_pump(struct passwords *passwords, struct ms_instant now)
+void passwords_pump(struct passwords *passwords, const struct ms_auth *state, struct ms_instant now)
 {
     struct login_queue *queue;
     struct ms_queue_node *node;
@@ -346,10 +351,13 @@ void passwords_pump(struct passwords *passwords, struct ms_instant now)
         queue = MS_CONTAINER_OF(node, struct login_queue, link);
         node = ms_queue_next(&passwords->active, node);
         if (queue != passwords->running_queue) {
-            advance(passwords, queue, now);
+            advance(passwords, queue, state, now);
         }
     }
     if (!passwords->thread.busy && (job = choose(passwords, now)) != NULL) {
+        if (job->queue != NULL) {
+            (void)look_up_user(job, state);
+        }
         start(passwords, job);
     }
 }
@@ -369,28 +377,23 @@ int passwords_next_due_ms(const struct passwords *passwords, struct ms_instant n
 bool passwords_is_cached(const struct passwords *passwords, const struct password_attempt *attempt,
                          uint32_t user)
 {
-    const struct login_queue *queue = find_queue(passwords, attempt);
+    const struct login_queue *queue =
+        passwords->queues.count > 0 ? find_queue(passwords, queue_id(passwords, attempt)) : NULL;
 
     return (queue == NULL || (!queue->is_active && queue->ready_at.ns <= ms_clock_now().ns)) &&
            is_verified(passwords, user, attempt->password);
 }
 
-int passwords_verify(struct passwords *passwords, struct password_job *job,
-                     const struct ms_auth_row *user)
+int passwords_verify(struct passwords *passwords, struct password_job *job)
 {
-    struct login_queue *queue = find_queue(passwords, &job->attempt);
-    const int rc = queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, &queue);
+    const uint64_t id = queue_id(passwords, &job->attempt);
+    struct login_queue *queue = find_queue(passwords, id);
+    const int rc = queue != NULL ? MS_OK : create_queue(passwords, &job->attempt, id, &queue);
 
     if (rc != MS_OK) {
         return rc;
     }
     job->queue = queue;
-    job->user = MS_USER_ANONYMOUS;
-    memset(job->hash, 0, sizeof(job->hash));
-    if (user != NULL) {
-        job->user = (uint32_t)user->node.id;
-        memcpy(job->hash, user->value.argument.data, user->value.argument.len_bytes);
-    }
     ms_queue_append(&queue->jobs, &job->node);
     if (!queue->is_active) {
         queue->is_active = true;

@@ -7,7 +7,8 @@
  * address with the fewest recent failures goes first.
  *
  * A correct password is cached. An attempt may use the cache only at the front of a queue that is
- * not delayed. Otherwise the cache would let an attacker test passwords without any delay.
+ * not delayed. Otherwise the cache would let an attacker test passwords without any delay. For the
+ * same reason, an attempt that misses the cache always enters a queue, even at a limit.
  */
 #ifndef METASTORE_APID_AUTH_PASSWORDS_H
 #define METASTORE_APID_AUTH_PASSWORDS_H
@@ -18,8 +19,13 @@
 #include "common/clock.h"
 #include "common/queue.h"
 
-/* Limits on the number of queues, in total and for one address. */
-#define PASSWORDS_QUEUES_MAX         4096
+/*
+ * At this number of queues, a new queue replaces the one that has been empty for longest. If no
+ * queue is empty, the limit is exceeded, and the number of pending requests bounds the queues.
+ */
+#define PASSWORDS_QUEUES_MAX 65536
+
+/* When an address has this many queues, all its other user names share one additional queue. */
 #define PASSWORDS_ADDRESS_QUEUES_MAX 256
 
 /* The first failure after these causes the minimum delay, and each further one doubles the delay.
@@ -66,12 +72,8 @@ void passwords_destroy(struct passwords *passwords);
 bool passwords_is_cached(const struct passwords *passwords, const struct password_attempt *attempt,
                          uint32_t user);
 
-/*
- * Queues the verification of job->attempt against the hash of `user`, which is NULL if no such user
- * exists. Returns MS_EFULL or MS_ENOMEM if the job was not queued.
- */
-int passwords_verify(struct passwords *passwords, struct password_job *job,
-                     const struct ms_auth_row *user);
+/* Queues the verification of job->attempt. Returns MS_ENOMEM if the job was not queued. */
+int passwords_verify(struct passwords *passwords, struct password_job *job);
 
 /* Queues the hashing of job->attempt.password. Such jobs run before all verifications. */
 void passwords_hash(struct passwords *passwords, struct password_job *job);
@@ -79,8 +81,12 @@ void passwords_hash(struct passwords *passwords, struct password_job *job);
 /* Cancels a pending job. A canceled verification can count as a failure. */
 void passwords_cancel(struct passwords *passwords, struct password_job *job);
 
-/* Starts and completes the jobs that are ready. Call it once per event loop iteration. */
-void passwords_pump(struct passwords *passwords, struct ms_instant now);
+/*
+ * Starts and completes the jobs that are ready. Call it once per event loop iteration. A job's user
+ * is looked up in `state` when its turn comes. `state` may be NULL if no verification is pending.
+ */
+void passwords_pump(struct passwords *passwords, const struct ms_auth *state,
+                    struct ms_instant now);
 
 /* Returns the milliseconds until passwords_pump() has work to do, or -1 if it has none. */
 int passwords_next_due_ms(const struct passwords *passwords, struct ms_instant now);

@@ -87,6 +87,12 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     return len_bytes;
 }
 
+static size_t on_stream_body(char *data, size_t size, size_t count, void *ctx)
+{
+    (void)on_body(data, size, count, ctx);
+    return 0;
+}
+
 static size_t on_header(char *data, size_t size, size_t count, void *ctx)
 {
     struct http_response *response = ctx;
@@ -160,7 +166,8 @@ int http_send(struct http_client *client, const struct http_request *request,
         headers = curl_slist_append(headers, request->headers[i]);
     }
     (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
-    (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_body);
+    (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION,
+                           request->is_stream ? on_stream_body : on_body);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, response);
     (void)curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
     (void)curl_easy_setopt(curl, CURLOPT_HEADERDATA, response);
@@ -169,7 +176,7 @@ int http_send(struct http_client *client, const struct http_request *request,
                            request->timeout_ms != 0 ? request->timeout_ms : (long)TIMEOUT_MS);
 
     code = curl_easy_perform(curl);
-    if (code == CURLE_OK) {
+    if (code == CURLE_OK || (request->is_stream && response->body_bytes > 0)) {
         (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
         (void)curl_easy_getinfo(curl, CURLINFO_HTTP_VERSION, &version);
     } else {

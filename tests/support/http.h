@@ -36,6 +36,8 @@ struct http_request {
     size_t body_bytes;
     const char *headers[8]; /* NULL-terminated list of "Name: value" strings. */
     long timeout_ms;        /* Timeout of the request, or 0 for the default. */
+    /* If true, the request is canceled as soon as a part of the response body has arrived. */
+    bool is_stream;
 };
 
 /* Creates a client for a base URL such as "http://127.0.0.1:PORT". */

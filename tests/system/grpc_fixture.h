@@ -112,6 +112,7 @@ static inline struct grpc_field grpc_field(struct grpc_field outer, unsigned wan
 struct grpc_client {
     int fd;
     nghttp2_session *session;
+    const char *authorization; /* The value of this header in all new calls, or NULL for none. */
 };
 
 /*
@@ -207,6 +208,7 @@ static inline void grpc_connect(struct grpc_client *grpc)
 {
     nghttp2_session_callbacks *callbacks;
 
+    grpc->authorization = NULL;
     grpc->fd = http_raw_connect(node.port);
     cr_assert_eq(nghttp2_session_callbacks_new(&callbacks), 0);
     nghttp2_session_callbacks_set_send_callback(callbacks, grpc_on_send);
@@ -257,20 +259,22 @@ static inline void grpc_begin(struct grpc_client *grpc, struct grpc_call *call, 
     const nghttp2_data_provider provider = {.source.ptr = call,
                                             .read_callback = grpc_on_request_wanted};
     const char *path = grpc_path(name);
+    const char *user = grpc->authorization != NULL ? grpc->authorization : "";
 #define FIELD(name_, value_)                                                      \
     {                                                                             \
         (uint8_t *)(name_), (uint8_t *)(value_), strlen(name_), strlen(value_), 0 \
     }
     const nghttp2_nv fields[] = {
-        FIELD(":method", "POST"), FIELD(":scheme", "http"),
-        FIELD(":path", path),     FIELD(":authority", node.url),
-        FIELD("te", "trailers"),  FIELD("content-type", "application/grpc")};
+        FIELD(":method", "POST"),    FIELD(":scheme", "http"),
+        FIELD(":path", path),        FIELD(":authority", node.url),
+        FIELD("te", "trailers"),     FIELD("content-type", "application/grpc"),
+        FIELD("authorization", user)};
 #undef FIELD
+    const size_t count = sizeof(fields) / sizeof(fields[0]) - (grpc->authorization == NULL);
 
     *call = (struct grpc_call){0};
     grpc_send(grpc, call, request, is_last);
-    call->id = nghttp2_submit_request(grpc->session, NULL, fields,
-                                      sizeof(fields) / sizeof(fields[0]), &provider, call);
+    call->id = nghttp2_submit_request(grpc->session, NULL, fields, count, &provider, call);
     cr_assert_gt(call->id, 0);
 }
 

@@ -1,0 +1,211 @@
+/*
+ * Tests the login queues, with a clock that advances only when the test says so.
+ */
+#include "apid/auth/passwords.h"
+
+#include <sys/syscall.h>
+#include <time.h>
+
+#include "tests/unit/apid/api_fixture.h"
+#include "tests/unit/common/auth/fixture.h"
+
+#define PASSWORD "secret"
+#define HASH     "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW"
+
+static uint64_t now_ms = 1000;
+static struct passwords *passwords;
+
+int clock_gettime(clockid_t clock, struct timespec *out)
+{
+    if (clock != CLOCK_BOOTTIME) {
+        return (int)syscall(SYS_clock_gettime, clock, out);
+    }
+    *out = (struct timespec){.tv_sec = (time_t)(now_ms / 1000),
+                             .tv_nsec = (long)(now_ms % 1000 * MS_CLOCK_NS_PER_MS)};
+    return 0;
+}
+
+static void set_up(void)
+{
+    fixture_start(FIXTURE_TIMEOUT_MS);
+    fixture_init();
+    cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "root", HASH), MS_RESULT_OK);
+    cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "alice", HASH), MS_RESULT_OK);
+    cr_assert_eq(passwords_create(fixture.apid.http, &passwords, NULL), MS_OK);
+}
+
+static void tear_down(void)
+{
+    passwords_destroy(passwords);
+    fixture_fini();
+}
+
+TestSuite(passwords, .init = set_up, .fini = tear_down, .timeout = 120);
+
+struct login {
+    struct password_job job;
+    int rc; /* MS_EAGAIN while the job is pending */
+};
+
+static void on_done(struct password_job *job, int rc)
+{
+    MS_CONTAINER_OF(job, struct login, job)->rc = rc;
+}
+
+static struct password_attempt attempt_of(uint8_t address, const char *name, const char *password)
+{
+    return (struct password_attempt){
+        .name = text(name), .password = text(password), .address.bytes = {address}};
+}
+
+static void begin(struct login *login, uint8_t address, const char *name, const char *password)
+{
+    *login = (struct login){
+        .job = {.done = on_done, .attempt = attempt_of(address, name, password)}, .rc = MS_EAGAIN};
+    cr_assert_eq(passwords_verify(passwords, &login->job), MS_OK);
+}
+
+static void pump(void)
+{
+    passwords_pump(passwords, &auth, ms_clock_now());
+}
+
+static int finish(const struct login *login)
+{
+    for (pump(); login->rc == MS_EAGAIN; pump()) {
+        http_run(fixture.apid.http, 1);
+    }
+    return login->rc;
+}
+
+static int log_in(uint8_t address, const char *name, const char *password)
+{
+    struct login login;
+
+    begin(&login, address, name, password);
+    return finish(&login);
+}
+
+static bool is_cached(uint8_t address, const char *name)
+{
+    const struct password_attempt attempt = attempt_of(address, name, PASSWORD);
+
+    return passwords_is_cached(passwords, &attempt, id_of(name));
+}
+
+/* Makes guesses and cancels them at once, as an attacker would who wants to probe the cache. */
+static void probe(uint8_t address, const char *name, int count)
+{
+    for (int i = 0; i < count; i++) {
+        struct login login;
+
+        begin(&login, address, name, "guess");
+        passwords_cancel(passwords, &login.job);
+        pump();
+    }
+}
+
+Test(passwords, only_the_current_password_of_the_same_user_is_cached)
+{
+    cr_assert_not(is_cached(1, "alice"));
+    cr_assert_eq(log_in(1, "alice", PASSWORD), MS_OK);
+    cr_assert(is_cached(2, "alice"));
+    cr_assert_not(is_cached(1, "root"));
+    cr_assert_eq(log_in(1, "alice", "secreT"), MS_EPERM);
+    cr_assert_eq(log_in(1, "unknown", PASSWORD), MS_EPERM);
+    cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "alice", ""), MS_RESULT_OK);
+    cr_assert_not(is_cached(1, "alice"));
+    cr_assert_eq(log_in(1, "alice", ""), MS_EPERM);
+}
+
+Test(passwords, failures_delay_only_their_user_and_address)
+{
+    static const int delays_ms[] = {125, 250, 500, 1000, 1000};
+    struct login login;
+
+    for (int i = 0; i <= PASSWORDS_FREE_FAILURES; i++) {
+        cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
+    }
+    for (size_t i = 0; i < sizeof(delays_ms) / sizeof(delays_ms[0]); i++) {
+        begin(&login, 1, "alice", PASSWORD);
+        cr_assert_eq(log_in(2, "alice", PASSWORD), MS_OK);
+        cr_assert_eq(log_in(1, "root", PASSWORD), MS_OK);
+        now_ms += (uint64_t)delays_ms[i] - 1;
+        pump();
+        cr_assert_eq(login.rc, MS_EAGAIN);
+        cr_assert_gt(passwords_next_due_ms(passwords, ms_clock_now()), 0);
+        now_ms++;
+        pump();
+        cr_assert_eq(login.rc, MS_OK);
+        cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
+        cr_assert_not(is_cached(1, "alice"));
+    }
+    now_ms += PASSWORDS_FORGET_MS;
+    pump();
+    cr_assert_eq(log_in(1, "alice", "guess"), MS_EPERM);
+    cr_assert(is_cached(1, "alice"));
+}
+
+Test(passwords, canceled_guesses_count_as_failures)
+{
+    struct login running;
+
+    cr_assert_eq(log_in(1, "alice", PASSWORD), MS_OK);
+    probe(1, "alice", PASSWORDS_FREE_FAILURES);
+    cr_assert(is_cached(1, "alice"));
+    begin(&running, 1, "alice", "guess");
+    cr_assert_not(is_cached(1, "alice"));
+    pump();
+    passwords_cancel(passwords, &running.job);
+    cr_assert_eq(log_in(2, "root", PASSWORD), MS_OK);
+    cr_assert_eq(running.rc, MS_EAGAIN);
+    cr_assert_not(is_cached(1, "alice"));
+}
+
+Test(passwords, many_user_names_neither_end_nor_avoid_a_delay)
+{
+    cr_assert_eq(log_in(2, "alice", PASSWORD), MS_OK);
+    cr_assert_eq(log_in(2, "root", PASSWORD), MS_OK);
+    probe(1, "alice", PASSWORDS_FREE_FAILURES + 1);
+    for (int i = 1; i < PASSWORDS_ADDRESS_QUEUES_MAX; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof(name), "user%d", i);
+        probe(1, name, 1);
+    }
+    cr_assert(is_cached(1, "root"));
+    probe(1, "root", PASSWORDS_FREE_FAILURES + 1);
+    cr_assert_not(is_cached(1, "root"));
+    cr_assert_not(is_cached(1, "alice"));
+    cr_assert(is_cached(2, "root"));
+}
+
+Test(passwords, address_with_the_fewest_failures_goes_first)
+{
+    struct login suspect;
+    struct login innocent;
+
+    probe(1, "unknown", 1);
+    begin(&suspect, 1, "root", "guess");
+    begin(&innocent, 2, "alice", PASSWORD);
+    cr_assert_eq(finish(&innocent), MS_OK);
+    cr_assert_eq(suspect.rc, MS_EAGAIN);
+    cr_assert_eq(finish(&suspect), MS_EPERM);
+}
+
+Test(passwords, waiting_jobs_see_a_user_who_was_added_meanwhile)
+{
+    struct login logins[10];
+
+    for (size_t i = 0; i < 10; i++) {
+        begin(&logins[i], 1, "bob", PASSWORD);
+    }
+    pump();
+    cr_assert_eq(change(MS_AUTH_ADD_USER, "bob", HASH), MS_RESULT_OK);
+    cr_assert_eq(finish(&logins[0]), MS_EPERM);
+    cr_assert_eq(finish(&logins[1]), MS_OK);
+    for (size_t i = 1; i < 10; i++) {
+        cr_assert_eq(logins[i].rc, MS_OK, "one verification must serve all jobs");
+        cr_assert_eq(logins[i].job.user, id_of("bob"));
+    }
+}
