@@ -29,6 +29,7 @@ static int send_request(const struct cluster_clients *clients, size_t at, const 
     struct reply reply;
 
     connection_init_at(&connection, &clients->cluster->nodes[at].api, CLUSTER_CLIENT_DEADLINE_MS);
+    connection.credentials = connection_credentials(true);
     connection_send(&connection, method, path, "", body, &reply);
     (void)snprintf(text, text_bytes, "%.200s", reply.body != NULL ? reply.body : "no response");
     connection_fini(&connection);

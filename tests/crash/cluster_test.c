@@ -11,6 +11,7 @@
  *
  * --storage and --raft-log select the backends of all members. --mixed gives the members different
  * backends. --upgrade-from runs a rolling upgrade from an older build instead of the faults.
+ * --auth enables authentication. The clients then identify themselves as a user who is not root.
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -78,6 +79,7 @@ static struct cluster_clients clients;
 static struct faults faults;
 static struct watchers watchers;
 static const char *old_binary; /* The argument of --upgrade-from, or NULL. */
+static const char *auth_kind;  /* The argument of --auth, or NULL. */
 
 static void pause_a_little(void)
 {
@@ -257,6 +259,9 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     }
     clients.cluster = &cluster;
     start_initial_members();
+    if (auth_kind != NULL) {
+        connection_enable_auth(&cluster.nodes[0].node, auth_kind);
+    }
     faults_init(&faults, &cluster, &clients, seed);
     for (unsigned i = 0; i < count; i++) {
         cluster_client_start(&client_threads[i], &clients, i, seed + 1 + i);
@@ -304,15 +309,12 @@ static unsigned number_argument(const char *text, unsigned low, unsigned high)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"nodes", required_argument, NULL, 'n'},
-                                            {"seconds", required_argument, NULL, 's'},
-                                            {"seed", required_argument, NULL, 'r'},
-                                            {"storage", required_argument, NULL, 'e'},
-                                            {"raft-log", required_argument, NULL, 'l'},
-                                            {"mixed", no_argument, NULL, 'x'},
-                                            {"read-mode", required_argument, NULL, 'm'},
-                                            {"upgrade-from", required_argument, NULL, 'u'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"nodes", required_argument, NULL, 'n'},     {"seconds", required_argument, NULL, 's'},
+        {"seed", required_argument, NULL, 'r'},      {"storage", required_argument, NULL, 'e'},
+        {"raft-log", required_argument, NULL, 'l'},  {"mixed", no_argument, NULL, 'x'},
+        {"read-mode", required_argument, NULL, 'm'}, {"upgrade-from", required_argument, NULL, 'u'},
+        {"auth", required_argument, NULL, 'a'},      {NULL, 0, NULL, 0}};
     unsigned nodes = 3;
     unsigned seconds = 20;
     bool mixed = false;
@@ -328,6 +330,9 @@ int main(int argc, char **argv)
             break;
         case 's':
             seconds = number_argument(optarg, 1, 86400);
+            break;
+        case 'a':
+            auth_kind = optarg;
             break;
         case 'r':
             (void)setenv("MS_SEED", optarg, 1);
@@ -350,7 +355,8 @@ int main(int argc, char **argv)
         default:
             (void)fprintf(stderr, "usage: cluster-test [--nodes N] [--seconds N] [--seed N] "
                                   "[--read-mode safe|lease] [--storage KIND] "
-                                  "[--raft-log KIND] [--mixed] [--upgrade-from PROGRAM]\n");
+                                  "[--raft-log KIND] [--mixed] [--upgrade-from PROGRAM] "
+                                  "[--auth basic|token]\n");
             return 2;
         }
     }

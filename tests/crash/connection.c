@@ -14,11 +14,36 @@
 
 #include "common/clock.h"
 #include "tests/support/check.h"
+#include "tests/support/users.h"
 
 enum {
     RESPONSE_DEADLINE_MS = 30000,
     REQUEST_BYTES = 4096
 };
+
+static char user_credentials[sizeof(struct user_header) + 2];
+static char root_credentials[sizeof(struct user_header) + 2];
+
+void connection_enable_auth(const struct node *node, const char *kind)
+{
+    struct http_client *client = http_client_create(node->url);
+    const bool is_basic = strcmp(kind, "basic") == 0;
+    struct user_header user;
+
+    check_that(is_basic || strcmp(kind, "token") == 0, "--auth must be basic or token");
+    users_enable(node, client);
+    users_add(client, "tester", "READWRITE", "/");
+    user = is_basic ? users_basic("tester", USERS_PASSWORD) : users_login(client, "tester");
+    (void)snprintf(user_credentials, sizeof(user_credentials), "%s\r\n", user.line);
+    user = users_basic("root", USERS_PASSWORD);
+    (void)snprintf(root_credentials, sizeof(root_credentials), "%s\r\n", user.line);
+    http_client_destroy(client);
+}
+
+const char *connection_credentials(bool is_root)
+{
+    return is_root ? root_credentials : user_credentials;
+}
 
 void connection_init(struct connection *connection, uint16_t port)
 {
@@ -34,6 +59,7 @@ void connection_init_at(struct connection *connection, const struct sockaddr_in 
     connection->address = *address;
     connection->deadline_ms = deadline_ms;
     connection->fd = -1;
+    connection->credentials = connection_credentials(false);
     connection->buffer = malloc(CONNECTION_BUFFER_BYTES);
     check_that(connection->buffer != NULL, "no memory for a connection");
 }
@@ -130,6 +156,8 @@ static int read_response(struct connection *connection, struct reply *reply)
     reply->responded_ns = ms_clock_now().ns;
     check_that(sscanf(buffer, "HTTP/1.1 %d", &reply->status) == 1, "not an HTTP response: %.40s",
                buffer);
+    check_that(reply->status != 401 && reply->status != 403, "valid credentials were rejected: %s",
+               buffer);
     reply->body = buffer + header_bytes;
     reply->body_bytes = body_bytes;
     buffer[header_bytes + body_bytes] = '\0';
@@ -155,8 +183,8 @@ void connection_send(struct connection *connection, const char *method, const ch
 
     memset(reply, 0, sizeof(*reply));
     len_bytes = snprintf(request, sizeof(request),
-                         "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %zu\r\n%s\r\n%s",
-                         method, path, strlen(body), headers, body);
+                         "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %zu\r\n%s%s\r\n%s",
+                         method, path, strlen(body), connection->credentials, headers, body);
     check_that(len_bytes > 0 && (size_t)len_bytes < sizeof(request), "request too long");
     failure = ensure_connected(connection);
     if (failure == 0) {

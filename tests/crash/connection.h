@@ -8,8 +8,11 @@
 #define METASTORE_TESTS_CRASH_CONNECTION_H
 
 #include <netinet/in.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "tests/support/node.h"
 
 enum {
     CONNECTION_BUFFER_BYTES = 4 * 1024 * 1024
@@ -20,6 +23,7 @@ struct connection {
     unsigned deadline_ms; /* Timeout for each connect, send and receive call. */
     int fd;               /* The socket, or -1 if not connected. */
     char *buffer;
+    const char *credentials; /* A header line that is sent with each request, or "". */
 };
 
 struct reply {
@@ -33,6 +37,15 @@ struct reply {
     uint64_t sent_ns;      /* Time at which the request was sent, or 0 if it was not sent. */
     uint64_t responded_ns; /* Time at which the response was complete. */
 };
+
+/*
+ * Enables authentication through a running node. All later connections then identify themselves as
+ * a user who is not root. `kind` is "basic" or "token". Call this before starting any threads.
+ */
+void connection_enable_auth(const struct node *node, const char *kind);
+
+/* Returns the header line with the credentials of root or of the ordinary user, or "" for none. */
+const char *connection_credentials(bool is_root);
 
 /* Initializes a connection to a local port, with a generous timeout. Does not connect yet. */
 void connection_init(struct connection *connection, uint16_t port);

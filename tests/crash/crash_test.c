@@ -13,6 +13,8 @@
  *
  * At the end, every key must have its last acknowledged value, and its version must show that no
  * write was applied twice. The check is repeated after a power failure.
+ *
+ * --auth enables authentication. The clients then identify themselves as a user who is not root.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -92,6 +94,7 @@ static _Atomic uint64_t stops[VICTIM_COUNT];
 static uint64_t barriers_written;
 static bool on_rocks; /* True if the key-value state or the Raft log is stored in RocksDB. */
 static bool reads_need_storaged;
+static const char *auth_kind; /* The argument of --auth, or NULL. */
 
 struct writer {
     pthread_t thread;
@@ -516,6 +519,9 @@ static bool run(unsigned seconds, uint64_t seed)
     if (!enforced) {
         (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
     }
+    if (auth_kind != NULL) {
+        connection_enable_auth(&node, auth_kind);
+    }
     write_steady_keys();
     for (unsigned i = 0; i < WRITERS; i++) {
         ledger_init(&writers[i].ledger, i);
@@ -574,11 +580,10 @@ static bool run(unsigned seconds, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seconds", required_argument, NULL, 's'},
-                                            {"seed", required_argument, NULL, 'r'},
-                                            {"storage", required_argument, NULL, 'e'},
-                                            {"raft-log", required_argument, NULL, 'l'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"seconds", required_argument, NULL, 's'}, {"seed", required_argument, NULL, 'r'},
+        {"storage", required_argument, NULL, 'e'}, {"raft-log", required_argument, NULL, 'l'},
+        {"auth", required_argument, NULL, 'a'},    {NULL, 0, NULL, 0}};
     unsigned seconds = 60;
     uint64_t seed;
     int option;
@@ -588,6 +593,9 @@ int main(int argc, char **argv)
         switch (option) {
         case 's':
             seconds = (unsigned)strtoul(optarg, NULL, 10);
+            break;
+        case 'a':
+            auth_kind = optarg;
             break;
         case 'r':
             (void)setenv("MS_SEED", optarg, 1);
@@ -603,7 +611,7 @@ int main(int argc, char **argv)
             break;
         default:
             (void)fprintf(stderr, "usage: crash-test [--seconds N] [--seed N] [--storage KIND] "
-                                  "[--raft-log KIND]\n");
+                                  "[--raft-log KIND] [--auth basic|token]\n");
             return 2;
         }
     }

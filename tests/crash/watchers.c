@@ -291,8 +291,9 @@ static size_t write_v3(const struct watcher *watcher, char *dst, size_t dst_byte
                          "\"start_revision\":%" PRIu64 "}}",
                          key_text, end_text, key_bytes % 2 == 0 ? "true" : "false",
                          watcher->from != 0 ? watcher->through + 1 : 0);
-    return (size_t)snprintf(
-        dst, dst_bytes, "POST /v3/watch HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s", len_bytes, body);
+    return (size_t)snprintf(dst, dst_bytes,
+                            "POST /v3/watch HTTP/1.0\r\nContent-Length: %d\r\n%s\r\n%s", len_bytes,
+                            connection_credentials(false), body);
 }
 
 static size_t write_rest(const struct watcher *watcher, char *dst, size_t dst_bytes)
@@ -302,13 +303,14 @@ static size_t write_rest(const struct watcher *watcher, char *dst, size_t dst_by
     if (watcher->from != 0) {
         (void)snprintf(id, sizeof(id), "Last-Event-ID: %" PRIu64 "\r\n", watcher->through);
     }
-    return (size_t)snprintf(dst, dst_bytes, "GET %s?watch=true&prefix=%s HTTP/1.0\r\n%s\r\n",
-                            watcher->key, watcher->is_prefix ? "true" : "false", id);
+    return (size_t)snprintf(dst, dst_bytes, "GET %s?watch=true&prefix=%s HTTP/1.0\r\n%s%s\r\n",
+                            watcher->key, watcher->is_prefix ? "true" : "false",
+                            connection_credentials(false), id);
 }
 
 static void connect_to(struct watcher *watcher, const struct sockaddr_in *address)
 {
-    char request[512];
+    char request[1024];
     const size_t len_bytes = watcher->is_v3 ? write_v3(watcher, request, sizeof(request))
                                             : write_rest(watcher, request, sizeof(request));
 
