@@ -22,7 +22,8 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
     struct apid *apid = ctx;
 
     if (http_is_monitoring(exchange)) {
-        rest_on_request(&apid->rest, exchange, input); /* It serves only the status endpoints. */
+        /* On a monitoring connection, only the status endpoints are served. */
+        rest_on_request(&apid->rest, exchange, input);
     } else if (v3_matches_request(input)) {
         v3_on_request(&apid->v3, exchange, input);
     } else if (console_matches_request(input)) {

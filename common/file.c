@@ -15,7 +15,7 @@ int ms_file_open(int dir_fd, const char *name, int flags)
 
     if (fd < 0) {
         if (errno == ENXIO) {
-            errno = EISNAM; /* the path is a socket, or a FIFO without a reader */
+            errno = EISNAM; /* ENXIO means a socket, or a FIFO that has no reader */
         }
         return -1;
     }
@@ -92,7 +92,8 @@ bool ms_file_write_at(int fd, const void *data, size_t len_bytes, off_t offset)
             continue;
         }
         if (n == 0) {
-            errno = ENOSPC; /* pwrite() wrote nothing and did not set errno */
+            /* pwrite() wrote nothing and did not set errno, so report a full disk. */
+            errno = ENOSPC;
         }
         if (n <= 0) {
             return false;

@@ -91,7 +91,8 @@ int ms_hash_table_reserve(struct ms_hash_table *table, size_t count)
 }
 
 /*
- * Splits the next bucket in two. If allocation fails, the table keeps working with longer chains.
+ * Grows the table by one bucket, by splitting the bucket at index table->split in two. If
+ * allocation fails, the table keeps working with longer chains.
  */
 static void grow(struct ms_hash_table *table)
 {

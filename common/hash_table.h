@@ -34,7 +34,10 @@ struct ms_hash_table {
     ms_hash_of *hash_of;
     struct ms_hash_node **buckets; /* Owned. */
     size_t capacity;               /* Allocated number of buckets. */
-    /* Number of buckets when the table started its current round of doubling; a power of two. */
+    /*
+     * The table doubles in size gradually, one bucket at a time. This is the number of buckets that
+     * it had when the current doubling began. Always a power of two.
+     */
     size_t base;
     /*
      * Number of buckets that have been split in the current round of doubling. The number of
@@ -63,7 +66,7 @@ void ms_hash_table_fini(struct ms_hash_table *table);
  * Allocates buckets for `count` nodes in a newly initialized table. Returns MS_ENOMEM on failure.
  *
  * After a successful call, no insertion fails until ms_hash_table_fini(), even if the table grows
- * beyond `count` nodes. Up to `count` nodes, insertions also allocate no memory.
+ * beyond `count` nodes. While the table holds at most `count` nodes, insertions allocate no memory.
  */
 int ms_hash_table_reserve(struct ms_hash_table *table, size_t count);
 

@@ -24,8 +24,9 @@ bool ms_identity_file_lock(int dir_fd)
 }
 
 /*
- * Raises the one-digit cluster version in the identity file's first line to `digit`, unless it is
- * already that high. Returns MS_ECORRUPT if the line is invalid, or MS_EIO with errno set.
+ * Raises the cluster version in the identity file's first line to `digit`, unless the version is
+ * already that high. The version is a single digit. Returns MS_ECORRUPT if the line is invalid, or
+ * MS_EIO with errno set.
  */
 static int raise_digit(int dir_fd, char digit)
 {
@@ -66,7 +67,7 @@ int ms_identity_file_require_version(const char *node_dir, uint32_t cluster_vers
              : MS_EIO;
     if (rc != MS_OK) {
         (void)ms_err_set(err, rc, rc == MS_EIO ? errno : 0,
-                         "cannot record cluster version %u in the first line of %s/%s",
+                         "cannot write cluster version %u to the first line of %s/%s",
                          cluster_version, node_dir, MS_IDENTITY_FILE_NAME);
     }
     ms_file_close(dir_fd);

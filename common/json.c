@@ -28,7 +28,7 @@ static size_t escape_character(const uint8_t *at, size_t length, enum ms_json_st
         memcpy(dst, replacement, strlen(replacement));
         return strlen(replacement);
     }
-    /* If this is a control character, its last UTF-8 byte is its code point. */
+    /* The last UTF-8 byte of a control character equals the character's code point. */
     last = at[length - 1];
     if (last == '"' || last == '\\' || (last == '\n' && is_terminal)) {
         dst[0] = '\\';

@@ -5,8 +5,8 @@
  * /readyz, in log messages and in the metric metastore_outage. The status command reads that
  * metric.
  *
- * Some outages, called halts, are detected by storaged. It reports them to apid in the `halt` field
- * of STORE_SPACE.
+ * storaged detects some kinds of outage, which are called halts. storaged reports a halt to apid in
+ * the `halt` field of its STORE_SPACE message.
  */
 #ifndef METASTORE_COMMON_OUTAGE_H
 #define METASTORE_COMMON_OUTAGE_H

@@ -1,6 +1,6 @@
 /*
- * The memfds are sealed against resizing. Otherwise another process could shrink a memfd, and
- * accessing the mapping would then fault.
+ * Shared memory is backed by memfds that are sealed against resizing. Without the seal, another
+ * process could shrink a memfd, and this process would then crash when it accessed the mapping.
  */
 #include "common/shm.h"
 

@@ -61,8 +61,9 @@ static struct member_address *address_for(struct address_book *book, node_id id)
  * Adds the URL that a member advertised to `contacts`, the list of members to dial. Returns the new
  * length of the list.
  *
- * If the member is already listed, the URL normally becomes its fallback URL. If the member has a
- * newer cluster configuration than this node, the URL replaces the listed one instead.
+ * If the member is already listed, is_newer decides how the URL is used. is_newer is true if the
+ * member has a newer cluster configuration than this node. The URL then replaces the listed URL.
+ * Otherwise it becomes the member's fallback URL.
  */
 static size_t merge_address(const struct member_address *address, bool is_newer,
                             struct peers_member *contacts, size_t count)
@@ -101,8 +102,9 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         const bool is_newer = address->conf_index > conf_index;
 
         /*
-         * Look up the member in admission->conf, which lists all initial members even during
-         * bootstrap. The applied membership still lacks some of them at that time.
+         * Look up the member in admission->conf instead of the applied membership. During
+         * bootstrap, the applied membership still lacks some of the initial members, whereas
+         * admission->conf lists them all.
          */
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {
@@ -175,8 +177,8 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
     address = address_for(book, from);
     if (address == NULL) {
         /*
-         * All address slots are in use. A later membership change frees the slots of former
-         * members.
+         * Drop the address, because all address slots are in use. A later membership change frees
+         * the slots of former members.
          */
         return MS_EDROPPED;
     }

@@ -17,7 +17,10 @@
 /* The peer URL and client URLs that a member advertised for itself. */
 struct member_address {
     node_id id; /* 0 if the slot is unused. */
-    /* Log index of the cluster configuration that the member was using when it sent its address. */
+    /*
+     * Log index of the member's cluster configuration at the time that the member sent this
+     * address.
+     */
     raft_index conf_index;
     char url[MS_PEER_URL_BYTES];
     char client_urls[MS_CLIENT_URLS_BYTES];

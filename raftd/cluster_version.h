@@ -1,14 +1,15 @@
 /*
- * Raises the cluster version (common/version.h), and keeps commands that require a later version
- * out of the Raft log.
+ * Raises the cluster version (common/version.h). Also rejects commands that require a later version
+ * than the current one, so that they never enter the Raft log.
  *
  * If a member allows a later version than the current one, it reports its highest allowed version
  * to the leader on every tick. The leader proposes the highest version that all members allow,
  * including learners. Reports expire after an election timeout. The version is therefore not raised
- * while a member is down or has returned to an older build.
+ * while a member is down or has been rolled back to an older build.
  *
- * Each node checks its own workers' commands against the cluster version that it has applied. The
- * version never decreases, so a command that passed this check needs no second check on the leader.
+ * Each node checks the commands from its own workers against the cluster version that it has
+ * applied. The version never decreases, so a command that passed this check needs no second check
+ * on the leader.
  */
 #ifndef METASTORE_RAFTD_CLUSTER_VERSION_H
 #define METASTORE_RAFTD_CLUSTER_VERSION_H

@@ -1,7 +1,7 @@
 /*
  * Each member reports changes of its disk space level in a PEERS_CONTROL_DISK_SPACE control
- * message, which contains one byte of type enum ms_log_space_level. A new connection starts at
- * MS_LOG_SPACE_OK.
+ * message, which contains one byte of type enum ms_log_space_level. On a new connection, the peer's
+ * level is assumed to be MS_LOG_SPACE_OK.
  */
 #include "raftd/disk_pressure.h"
 
@@ -9,8 +9,8 @@
 #include "common/log.h"
 
 /*
- * Maximum total size of the put commands that a follower accepts after it has become low on disk
- * space. The follower cannot reject all puts: entries arrive in log order, so it would never reach
+ * Maximum total size of the put commands that a follower still accepts after its disk space has
+ * become low. Entries arrive in log order, so a follower that rejected every put would never reach
  * a later delete that frees space.
  */
 #define LOW_SPACE_BYTES_MAX (UINT64_C(12) << 20)
@@ -50,8 +50,9 @@ enum ms_log_space_level disk_pressure_peer_level(const struct disk_pressure *dis
 }
 
 /*
- * Returns true if some voters have a disk space level of `level` or worse, and the other connected
- * voters are too few to form a quorum.
+ * Returns true if a shortage of disk space prevents a quorum. That is the case if some voters have
+ * reached the shortage level `level` or a worse one, and the other connected voters are too few to
+ * form a quorum.
  */
 static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raft *raft,
                               enum ms_log_space_level level)
@@ -79,9 +80,10 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the disk space level (OK, low or full) that applies to the quorum. A member's shortage of
- * space counts only if no quorum can be formed without the members that are at least as short of
- * space. This node must be the leader.
+ * Returns the disk space level (OK, low or full) that applies to the quorum. The level is full if
+ * some voters have a full disk and the other connected voters cannot form a quorum. Otherwise it is
+ * low if the same is true of the voters whose disk is low on space or full. This node must be the
+ * leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

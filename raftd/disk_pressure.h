@@ -8,8 +8,8 @@
  *
  * A write stall is a period in which storaged pauses writes to free disk space. Reads, deletes and
  * lease renewals continue. raftd drops the other writes, and the apids or the leader resend them
- * later. No log write is therefore left waiting, so raftd does not mistake the pause for an
- * unresponsive disk.
+ * later. Dropping them ensures that no log write is left waiting. A waiting write would make raftd
+ * mistake the pause for an unresponsive disk.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H
@@ -39,9 +39,10 @@ struct disk_pressure {
     struct peer_space low_peers[MS_STATUS_MEMBERS_MAX];
     size_t count;
     /*
-     * Disk space level of the quorum. It is at least MS_LOG_SPACE_LOW if no quorum can be formed
-     * without a member that is short of space, and MS_LOG_SPACE_FULL if every quorum needs a member
-     * with a full disk. Always MS_LOG_SPACE_OK unless this node is the leader.
+     * Disk space level of the quorum. It is MS_LOG_SPACE_FULL if every possible quorum includes a
+     * member whose disk is full. It is at least MS_LOG_SPACE_LOW if every possible quorum includes
+     * a member that is short of space. On a node that is not the leader, it is always
+     * MS_LOG_SPACE_OK.
      */
     enum ms_log_space_level quorum_level;
     /* Local disk space level that was last sent to the peers. */
@@ -68,7 +69,7 @@ void disk_pressure_init(struct disk_pressure *disk, node_id self,
 
 /*
  * Returns true if there is enough disk space to propose the command. The local disk must have
- * enough space. On a leader, so must the disks of a quorum.
+ * enough space. If this node is the leader, a quorum of the members must also have enough space.
  */
 bool disk_pressure_has_space(const struct disk_pressure *disk, const uint8_t *command,
                              size_t len_bytes);
@@ -82,8 +83,8 @@ bool disk_pressure_write_stalled(const struct disk_pressure *disk, const uint8_t
 
 /*
  * Returns true if this follower must drop the MsgApp, because disk space is low or storaged has
- * paused writes. The follower falls behind as a result, but keeps enough space to install a
- * snapshot later.
+ * paused writes. Dropping entries makes the follower fall behind, but leaves it enough disk space
+ * to install a snapshot later.
  */
 bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *raft,
                                 const struct membership *membership,

@@ -37,8 +37,8 @@ void election_start(struct election *election, enum election_history history, st
     }
     /*
      * Start an election immediately if this node was the leader when raftd last stopped, or if it
-     * is the first member of a new cluster. In both cases the cluster has no leader, and the other
-     * nodes would wait a full election timeout before campaigning.
+     * is the first member of a new cluster. In both cases the cluster has no leader. Otherwise it
+     * would stay without one for a full election timeout, until another node campaigns.
      */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);
@@ -69,8 +69,8 @@ void election_allow_retry(struct election *election)
 }
 
 /*
- * When the leader, `peer`, is down, the other voters campaign one after another, in order of id.
- * Returns the number of voters that campaign before this node.
+ * Returns the number of voters that campaign before this node when the leader is down. The
+ * remaining voters then campaign one after another, in order of id. `peer` is the id of the leader.
  */
 static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
                               node_id peer)
@@ -116,12 +116,12 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
- * Returns true if this node should campaign now, without waiting for the election timeout. That
- * applies to a sole voter, and to a node whose scheduled early campaign is due.
+ * Returns true if this node should campaign now, without waiting for the election timeout. A node
+ * does so if it is the only voter, or if it has scheduled an early campaign that is now due.
  *
- * In both cases, the node first waits for any leader lease to expire. Even a sole voter waits,
- * because a recently removed leader might hold the lease. The node also waits until all committed
- * configuration changes are applied, as the core requires.
+ * Two conditions must hold first. Any leader lease must have expired. This applies even to the only
+ * voter, because a recently removed leader might hold the lease. Also, all committed configuration
+ * changes must be applied, as the Raft core requires.
  */
 bool election_should_campaign(struct election *election, const struct entry_store *store,
                               struct ms_instant now)
@@ -153,8 +153,8 @@ bool election_may_vote(const struct election *election, const struct raft_messag
         return false;
     }
     /*
-     * A vote for the previous leader is allowed at any time, because that node gives up its leader
-     * lease before it campaigns.
+     * This node may vote for the previous leader without waiting for that leader's lease to expire,
+     * because a node gives up its leader lease before it campaigns.
      */
     return message->by_transfer || message->from == election->basic->lead ||
            now.ns >= election->can_vote_at.ns;

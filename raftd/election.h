@@ -16,17 +16,18 @@
 
 struct election {
     /*
-     * The fields in this group are inputs, which the Raft node sets once. The pointers are
-     * borrowed. The Raft node zeroes all fields outside this group.
+     * The Raft node sets the pointers in this group once. They are borrowed. All other fields of
+     * the struct start out as zero.
      */
     const struct ms_config *config;
     const struct admission *admission;
     const struct raft_basic_status *basic; /* The core's latest status. */
 
-    node_id known_lead;                 /* Current leader, or 0 if none is known. */
-    raft_term known_term;               /* Term of the last known leader. */
-    struct ms_instant lead_since;       /* Time at which this node learned of the current leader. */
-    struct ms_instant leaderless_since; /* Time since which no leader has been known. */
+    node_id known_lead;           /* Current leader, or 0 if none is known. */
+    raft_term known_term;         /* Term of the last known leader. */
+    struct ms_instant lead_since; /* Time at which this node learned of the current leader. */
+    /* Time at which the current period without a known leader began. */
+    struct ms_instant leaderless_since;
     /*
      * Earliest time for an early campaign, which is a campaign that does not wait for the election
      * timeout.
@@ -40,13 +41,13 @@ struct election {
      */
     bool early_due;
     /*
-     * Earliest time at which this node is allowed to vote or campaign. The node might have promised
-     * a leader not to vote before this time, and that leader's lease depends on the promise.
+     * Earliest time at which this node is allowed to vote or campaign. A leader's lease may rely on
+     * this node's promise not to vote before then.
      */
     struct ms_instant can_vote_at;
 };
 
-/* What is known about this node's Raft role before raftd started. */
+/* What is known about the Raft role that this node had before the current raftd process started. */
 enum election_history {
     ELECTION_WAS_LEADER,     /* The node was the leader in the current term. */
     ELECTION_NEVER_FOLLOWED, /* The node has never followed another node. */
@@ -71,9 +72,9 @@ void election_start(struct election *election, enum election_history history,
 bool election_track_leader(struct election *election, struct ms_instant now);
 
 /*
- * Allows one more attempt to campaign before the election timeout expires. Call this function on
- * every tick and for every new peer connection, because the peers might have been unreachable
- * during the last attempt.
+ * Lets this node try once more to campaign early, without waiting for the election timeout. Call
+ * this function on every tick and for every new peer connection, because the peers might have been
+ * unreachable during the last attempt.
  */
 void election_allow_retry(struct election *election);
 

@@ -1,7 +1,7 @@
 /*
- * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock. If
- * this process is suspended, ticks stop but the clock keeps running. The clock would thus make the
- * other members seem silent for the length of the suspension.
+ * The checks for a silent leader and a stalled quorum count ticks instead of reading the clock.
+ * While this process is suspended, ticks stop but the clock keeps running. A check that used the
+ * clock would wrongly conclude that the other members had been silent during the suspension.
  */
 #include "raftd/health.h"
 
@@ -17,9 +17,9 @@
 #define SILENT_TIMEOUTS 2u
 
 /*
- * Number of election timeouts without a commit before the quorum is reported as stalled. If only
- * the leader's own disk is stalled, such a report would be false. The delay gives that leader
- * enough time to transfer leadership first.
+ * The quorum is reported as stalled after this many election timeouts without a commit. The delay
+ * prevents a false report when only the leader's own disk is stalled, because it gives that leader
+ * time to transfer leadership first.
  */
 #define COMMIT_TIMEOUTS 3u
 
@@ -74,8 +74,8 @@ static void check_leader(struct health *health, struct raft *raft)
 }
 
 /*
- * Returns true if uncommitted entries are waiting for a quorum. Returns false if the entries are
- * uncommitted only because this node lags behind or its disk is stalled.
+ * Returns true if this node has entries that are uncommitted because no quorum has stored them yet.
+ * Returns false if the cause lies with this node instead: it lags behind, or its disk is stalled.
  */
 static bool awaits_majority(const struct health *health)
 {
@@ -150,12 +150,12 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
 
 /*
  * Returns true if the leader of `term` lacks entries that are committed on this node. This can
- * happen if the cluster was bootstrapped a second time. The second cluster reuses the same term
- * numbers, so comparing terms would not reveal the problem.
+ * happen if the other members were bootstrapped again and formed a second cluster. Comparing terms
+ * would not reveal that, because the second cluster reuses the same term numbers.
  *
- * Instead, this node records its own commit index when it learns of a leader, and compares it with
- * the read indexes that the leader returns. A read index below the recorded index proves that the
- * leader lacks committed entries.
+ * The check uses read indexes instead. When this node learns of a leader, it records its own commit
+ * index. If the leader later returns a read index below the recorded index, the leader lacks
+ * committed entries.
  */
 static bool leader_lacks_commits(const struct health *health, raft_term term)
 {
@@ -218,8 +218,9 @@ void health_record_contact(struct health *health, node_id peer, struct ms_instan
 }
 
 /*
- * An open connection does not prove that the peer is active. A connection stays open for a while
- * after the remote process is suspended or its host is partitioned.
+ * Checks that the peer is connected and was heard from within an election timeout. An open
+ * connection alone is not enough, because it stays open for a while after the remote process is
+ * suspended or its host is partitioned.
  */
 bool health_peer_is_active(const struct health *health, node_id peer, struct ms_instant now)
 {

@@ -1,6 +1,6 @@
 /*
- * Health: detects a stalled disk, a silent leader or peer, a stalled quorum and a diverged log. In
- * these states the node can be unable to serve requests even though the core reports a leader.
+ * Health: detects a stalled disk, a silent leader or peer, a stalled quorum and a diverged log. Any
+ * of these can keep the node from serving requests, even while the Raft core reports a leader.
  */
 #ifndef METASTORE_RAFTD_HEALTH_H
 #define METASTORE_RAFTD_HEALTH_H
@@ -29,8 +29,8 @@ struct health {
 
     bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
     /*
-     * Number of ticks left during which slow writes are blamed on a restart of storaged rather than
-     * on the disk.
+     * Ticks left in the period after a restart of storaged. During this period, slow writes are
+     * attributed to the restart rather than to the disk.
      */
     uint64_t restart_ticks;
     uint64_t silent_ticks; /* Ticks since the last message from the leader. */
@@ -44,7 +44,10 @@ struct health {
     /* True if entries have been waiting too long to be committed, as counted by waiting_ticks. */
     bool quorum_stalled;
     raft_term leader_term; /* Term of the last known leader. */
-    /* This node's commit index at the time when it first learned who leads term leader_term. */
+    /*
+     * This node's commit index when it first learned of the leader of leader_term. If that leader
+     * returns a lower read index, the leader lacks committed entries.
+     */
     raft_index local_index_min;
     /*
      * Term of a leader whose log conflicts with entries that this node has applied, or 0 if there
@@ -56,10 +59,12 @@ struct health {
 };
 
 /*
- * Updates log_stalled and quorum_stalled. If the leader has stopped sending messages, also calls
- * raft_forget_leader(), so that this node no longer has a known leader. log_pending_ms is the age
- * of the oldest unacknowledged log write. has_storaged is false while storaged is restarting. Call
- * this function on every tick.
+ * Detects stalls and a silent leader. Call this function on every tick. It updates the flags
+ * log_stalled and quorum_stalled. If the leader has stopped sending messages, it calls
+ * raft_forget_leader(), which leaves this node without a known leader.
+ *
+ * log_pending_ms is the age of the oldest unacknowledged log write. has_storaged is false while
+ * storaged is restarting.
  */
 void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms,
                  bool has_storaged);

@@ -1,6 +1,7 @@
 /*
- * A PEERS_CONTROL_HISTORY_HOLD message contains the oldest revision that the sender's readers need,
- * as 8 little-endian bytes. UINT64_MAX means that they need no old revision.
+ * A PEERS_CONTROL_HISTORY_HOLD message contains the oldest revision that readers on the sending
+ * node still need, as 8 little-endian bytes. UINT64_MAX means that those readers need no old
+ * revision.
  */
 #include "raftd/history_holds.h"
 

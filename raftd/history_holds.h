@@ -3,9 +3,9 @@
  * member still need. A hold is the oldest revision that a reader needs.
  *
  * This module reads the holds of the local apids from the shared metrics page, and reports the
- * lowest one to all other members. Any member that becomes leader therefore already has the
- * reports. The module also writes the lowest hold of all peers to the metrics page, where storaged
- * reads it.
+ * lowest one to all other members. A member that becomes leader therefore already knows the other
+ * members' holds. The module also writes the lowest hold of all peers to the metrics page, where
+ * storaged reads it.
  *
  * A report expires unless it is repeated, so a member that is down or partitioned cannot block
  * compaction.
@@ -25,7 +25,7 @@
  * not changed.
  */
 #define HISTORY_HOLDS_REPEAT_MS 1000
-/* Time after which a peer's report of the oldest revision that it needs expires. */
+/* Each peer reports the oldest revision that it needs. A report expires after this time. */
 #define HISTORY_HOLDS_EXPIRY_MS 5000
 
 struct peer_hold {
@@ -39,8 +39,8 @@ struct history_holds {
     const struct peers_network *network;
     struct ms_metrics *metrics;
     /*
-     * The oldest revision that each peer needs. One extra element holds the revision that the
-     * previous raftd process left in the metrics page.
+     * The oldest revision that each peer needs. One extra element holds the needed revision that
+     * the previous raftd process recorded in the shared metrics page.
      */
     struct peer_hold peers[MS_STATUS_MEMBERS_MAX + 1];
     uint64_t sent_revision;

@@ -13,7 +13,10 @@
  */
 #define TRANSFEREE_ATTEMPTS_MAX 2u
 
-/* Minimum number of election timeouts between leadership transfers caused by a full disk. */
+/*
+ * Minimum pause between two leadership transfers that are caused by a full disk, measured in
+ * election timeouts.
+ */
 #define FULL_PAUSE_TIMEOUTS 10u
 
 static bool has_diverged(const struct leader_transfer *transfer, node_id id)
@@ -46,7 +49,7 @@ static node_id find_transferee(const struct leader_transfer *transfer,
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
             disk_pressure_peer_level(transfer->disk, member->id) >=
                 transfer->disk->log->space_level) {
-            continue; /* This member has no more disk space than the leader. */
+            continue; /* Skip a member that is at least as short of disk space as the leader. */
         }
         if (best == NULL || best->id == last_choice) {
             best = member;
@@ -166,9 +169,9 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 {
     if (transfer->removal_term == transfer->basic->term) {
         /*
-         * A leadership transfer was already tried in this term, so do not start another. If no
-         * member can take over, repeated attempts would block this leader's removal from the
-         * cluster forever.
+         * A leadership transfer was already tried in this term, so do not start another. This
+         * leader's removal from the cluster waits for the transfer. If no member can take over,
+         * repeated attempts would delay the removal forever.
          */
         return transfer->basic->lead_transferee != 0;
     }
@@ -221,9 +224,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
         /*
-         * Give up leadership, because this node's key-value state has diverged. Do not forbid later
-         * campaigns, though. This node might be the only reachable voter with the complete log, in
-         * which case no other node could be elected.
+         * Give up leadership, because this node's key-value state has diverged. The node may still
+         * campaign later. It might be the only reachable voter with the complete log, and then no
+         * other node could be elected.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
@@ -235,9 +238,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * A transfer is in progress that was requested through the member service. That service
-         * chose the target, so only MsgTimeoutNow needs to be resent here. If memory is exhausted,
-         * the next tick tries again.
+         * The member service, which handles administrators' requests, started this transfer and
+         * chose its target. Only resend MsgTimeoutNow to that target. If memory is exhausted, the
+         * next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

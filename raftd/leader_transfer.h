@@ -9,8 +9,8 @@
  * the voter might first have to apply a membership change. The leader therefore repeats the
  * request, and then tries other voters.
  *
- * If the transfer has not finished after half an election timeout, the leader steps down. Only a
- * leader with a full disk stays, so that it can serve reads.
+ * If the transfer has not finished after half an election timeout, the leader steps down. The
+ * exception is a leader with a full disk, which remains leader so that it can serve reads.
  */
 #ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
@@ -27,8 +27,8 @@ enum leader_transfer_reason {
     /* The local disk is full, and another member might have more space. */
     LEADER_TRANSFER_DISK_FULL,
     /*
-     * The local state has diverged. Repairing it requires a snapshot from another member that is
-     * the leader.
+     * The local state has diverged. The repair needs a snapshot from the leader, so another member
+     * must become the leader.
      */
     LEADER_TRANSFER_DIVERGED,
 };
@@ -44,8 +44,9 @@ struct leader_transfer {
     const struct disk_pressure *disk;
 
     /*
-     * The Raft node updates the next three fields from storaged's STATE_STATUS message. They show
-     * whether this node's state has diverged, and list the members that have diverged.
+     * is_quarantined is true if this node's state has diverged from the majority. `diverged` lists
+     * the members whose state has diverged. The Raft node updates these two fields and
+     * diverged_count from storaged's STATE_STATUS message.
      */
     bool is_quarantined;
     size_t diverged_count;
@@ -53,7 +54,10 @@ struct leader_transfer {
 
     enum leader_transfer_reason reason;
     struct ms_instant since; /* Start time of the current leadership transfer. */
-    /* Start time of the last leadership transfer that a full disk caused, or 0. */
+    /*
+     * Time at which a leadership transfer was last started because of a full disk, or 0 if none
+     * was.
+     */
     struct ms_instant full_since;
     node_id transferee; /* Member chosen to become leader, or 0 if none is chosen yet. */
     struct ms_instant requested_at; /* Time of the last request to the transferee. */
@@ -72,8 +76,8 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
 
 /*
  * Tries to transfer leadership before the leader proposes its own removal. Returns true if a
- * transfer is in progress, so that the next leader can remove this node without an outage. Returns
- * false if no other member can become leader, in which case this node removes itself.
+ * transfer is in progress. The next leader can then remove this node without an outage. Returns
+ * false if no other member can become leader. This node then removes itself.
  */
 bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raft *raft,
                                     struct ms_instant now);
@@ -90,8 +94,8 @@ bool leader_transfer_is_possible(const struct leader_transfer *transfer);
 
 /*
  * Returns true if this leader's disk is full and a recent attempt to transfer leadership found no
- * member with more space. This node is then likely to remain the leader, so it would reject a
- * retried proposal again.
+ * member with more space. Retrying a rejected proposal is then unlikely to help, because this node
+ * will probably remain the leader and reject it again.
  */
 bool leader_transfer_stays_full(const struct leader_transfer *transfer, struct ms_instant now);
 

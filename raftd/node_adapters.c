@@ -38,9 +38,9 @@ static bool is_established(void *ctx)
     struct raft_basic_status basic;
 
     /*
-     * Right after an election, lead_since still refers to the previous leader. That field is not
-     * updated until the node processes the core's next Ready. Compare the terms to detect this
-     * case.
+     * Compare the terms to detect that lead_since is out of date. Right after an election, that
+     * field still holds the time at which the previous leader took over. It is updated only when
+     * the node processes the Raft core's next Ready.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&

@@ -35,7 +35,10 @@ static void bootstrap_cluster(struct raftd_node *node)
         (void)raftd_node_fail(node, rc, "%s", err.text);
         return;
     }
-    /* Every initial member has these entries, so they are committed from the start. */
+    /*
+     * Mark the bootstrap entries as committed from the start. That is safe, because every initial
+     * member has the same entries.
+     */
     message.term = MEMBERSHIP_BOOTSTRAP_TERM;
     message.commit = message.entries.count;
     node->initial_hard = (struct raft_hard_state){.term = message.term, .commit = message.commit};
@@ -120,8 +123,9 @@ static int check_consistency(struct raftd_node *node)
 
 /*
  * Returns the highest index known to be committed. The commit index stored in the log can be stale,
- * because changing it does not trigger an fsync. This function therefore also considers the applied
- * index, and the commit index that the previous raftd process left on the status page.
+ * because a new commit index alone does not trigger an fsync. This function therefore also
+ * considers the applied index, and the commit index that the previous raftd process left on the
+ * status page.
  */
 static raft_index known_commit(const struct raftd_node *node)
 {
@@ -149,8 +153,10 @@ static bool was_removed(const struct raftd_node *node)
 
 /*
  * Returns true if the node is allowed to run with this data directory. Normally the node must be a
- * member or still be joining. A removed node is not allowed to start, but its raftd is allowed to
- * restart while the node is running. That exception lets the node finish its graceful shutdown.
+ * member or still be joining, so a removed node cannot start.
+ *
+ * There is one exception: if the removed node is still running, its raftd may restart. This lets
+ * the node finish its graceful shutdown.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -167,9 +173,8 @@ static bool may_run(struct raftd_node *node)
     (void)raftd_node_fail(
         node, MS_EINVAL,
         "member %ju was removed from the cluster; to add it again, start it with a new data "
-        "directory and --join. If the removal left the cluster with one voter and that voter "
-        "cannot become leader, start this member once with its current data directory and "
-        "--join",
+        "directory and --join. Exception: if only one voter remains and it cannot become "
+        "leader, start this member once with its current data directory and --join",
         (uintmax_t)node->config.id);
     return false;
 }

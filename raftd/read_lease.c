@@ -20,9 +20,9 @@ void read_lease_init(struct read_lease *lease, uint64_t requester_id, uint64_t t
     lease->requester_id = requester_id;
     /*
      * Compute how long this node promises not to vote for another node after a heartbeat. The
-     * promise must end before the election timeout expires. That timeout is counted in ticks, so it
-     * expires almost one tick early if a tick comes right after the heartbeat. Subtract that tick,
-     * and 1 ms for timer resolution.
+     * promise must end before the election timeout expires. The timeout is counted in ticks, and
+     * the first tick can come right after the heartbeat, so the timeout can expire almost one tick
+     * early. Therefore subtract one tick, and another 1 ms for timer resolution.
      */
     lease->guarantee_ms = (election_ticks - 1) * tick_ms - 1;
 }

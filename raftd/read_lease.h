@@ -47,12 +47,15 @@ struct read_lease {
      */
     uint64_t requester_id;
     /*
-     * Lease guarantee that this node gives to a leader: the time for which it will not vote for
-     * another node.
+     * How long this node promises a leader not to vote for another node. The leader's lease relies
+     * on this promise.
      */
     uint64_t guarantee_ms;
     uint64_t last_seq;
-    /* Responses to renewal requests up to this sequence number are ignored. */
+    /*
+     * Value of last_seq when the lease was last revoked. Responses to renewal requests up to this
+     * sequence number are ignored.
+     */
     uint64_t revoked_seq;
     struct read_lease_request requests[READ_LEASE_REQUESTS_MAX];
     struct ms_instant end; /* Expiry time of the lease, or 0 if there is no lease. */
@@ -79,9 +82,9 @@ int read_lease_renew(struct read_lease *lease, struct raft *raft,
                      const struct raft_basic_status *basic, struct ms_instant now);
 
 /*
- * Records that a voter has promised not to vote for another node for guarantee_ms. Each pending
- * lease renewal relies only on the shortest promise that any voter has made. It cannot rely on a
- * longer one, because the Raft core does not report which voters confirmed the renewal.
+ * Records that a voter has promised not to vote for another node for guarantee_ms. The Raft core
+ * does not report which voters confirm a lease renewal. Each pending renewal must therefore assume
+ * the shortest promise that any voter has made.
  */
 void read_lease_limit_guarantee(struct read_lease *lease, uint64_t guarantee_ms);
 

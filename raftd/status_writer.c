@@ -53,9 +53,9 @@ static enum ms_raft_role role_of(enum raft_state state)
  * committed.
  *
  * A follower's disk can still hold uncommitted entries that the leader's entries are about to
- * replace. Those old entries must not be treated as committed. A follower therefore publishes an
- * index only as far as its current log is durable. A leader never overwrites its entries and needs
- * no such limit.
+ * replace. Those old entries must not be treated as committed. A follower therefore limits the
+ * published index to the part of its current log that is already durable. A leader never overwrites
+ * its entries and needs no such limit.
  */
 static raft_index commit_to_publish(const struct raft_basic_status *basic,
                                     const struct status_writer_inputs *inputs, raft_index published)
@@ -118,9 +118,9 @@ void status_writer_update(struct status_writer *status_writer,
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
      * A leader that is the only voter can serve reads without a ReadIndex request once it has seen
-     * all acknowledged writes. That takes two steps. It must commit an entry in its term, so that
-     * it has seen the writes from before a restart. It must also apply the latest membership
-     * change, so that it has seen the writes that former members acknowledged.
+     * all acknowledged writes. Two conditions ensure this. The leader has committed an entry in its
+     * term, which covers the writes from before a restart. The leader has also applied the latest
+     * membership change, which covers the writes that former members acknowledged.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

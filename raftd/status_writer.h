@@ -42,7 +42,10 @@ struct status_writer_inputs {
     raft_index cluster_commit;
     /* The node has caught up once it has applied the log up to this index. */
     raft_index catch_up_index;
-    /* Time since which no leader has been known. Ignored while there is a leader. */
+    /*
+     * Time at which the current period without a known leader began. Ignored while there is a
+     * leader.
+     */
     struct ms_instant leaderless_since;
     struct ms_instant lease_end; /* Expiry time of the leader lease, or 0 if there is none. */
 };
@@ -56,8 +59,8 @@ void status_writer_set_members(struct status_writer *status_writer,
                                const struct membership *membership);
 
 /*
- * Publishes the client URLs that a member advertised, unless the membership already has client URLs
- * for that member.
+ * Publishes the client URLs that a member advertised. Does nothing if the membership already has
+ * client URLs for that member, because the advertised URLs are only a fallback.
  */
 void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
                                             const char urls[static MS_CLIENT_URLS_BYTES]);

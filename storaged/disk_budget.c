@@ -40,8 +40,8 @@ static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share,
 }
 
 /*
- * Returns the growth of the keys and their uncompacted history since startup, in bytes, modulo
- * 2^64.
+ * Returns the number of bytes by which the stored data has grown since startup, modulo 2^64. The
+ * data consists of the keys and the history that has not been compacted.
  */
 static uint64_t kept_bytes(const struct disk_budget *budget)
 {
@@ -56,9 +56,10 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
  * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
  * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * The estimate is the engine's size minus the size of the compacted history. When RocksDB reclaims
- * some of that history by itself, the engine shrinks but the amount subtracted does not, so the
- * result is too small. needed_bytes therefore keeps the highest result seen.
+ * The estimate is the engine's size minus the size of the compacted history. RocksDB may already
+ * have reclaimed some of that history by itself. That part is then subtracted although the engine's
+ * size no longer includes it, which makes the estimate too low. needed_bytes therefore keeps the
+ * highest estimate seen.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -77,8 +78,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable disk space is at least `times` times a threshold. That threshold
- * is the amount that triggers a manual RocksDB compaction.
+ * Returns true if the reclaimable disk space has reached a multiple of the threshold that triggers
+ * a manual RocksDB compaction. `times` is the multiplier.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -145,8 +146,8 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
 
         engine_stats(budget->options.engine, &stats);
         /*
-         * stats.reserve_bytes must also stay free. The RocksDB log store already keeps that much
-         * space free, so add the amount only for the WAL log store.
+         * The engine's reserve (stats.reserve_bytes) must also stay free. Add it only if the Raft
+         * log is stored in the WAL. A Raft log in RocksDB already keeps that much space free.
          */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
@@ -171,9 +172,9 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * Count at least the total size of the applied entries as log growth. The growth measured
-         * above can be too low, because the RocksDB log store underestimates its own size while it
-         * is reclaiming space.
+         * The log growth measured above can be too low, because the RocksDB log store
+         * underestimates its own size while it is reclaiming space. Use the total size of the
+         * applied entries as a lower bound.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -267,22 +268,24 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * The log has nothing to compact, so pausing writes could deadlock. The pause would end
-         * only after a log compaction. A compaction needs a newly applied entry. Committing that
-         * entry can require the very log writes that are paused.
+         * Do not pause writes, because the log has nothing to compact and the pause could last
+         * forever. Only a log compaction would end the pause, and that compaction needs a newly
+         * applied entry. But committing a new entry can require the very log writes that are
+         * paused.
          */
         return false;
     }
     if (is_on_disk(budget)) {
         /*
-         * Allow the log to grow at least as large as the state. The log cannot be compacted past a
-         * snapshot that is being sent to a follower, and a larger state takes longer to send.
+         * Let the log grow at least as large as the state before pausing writes. While a snapshot
+         * is being sent to a follower, the log cannot be compacted past that snapshot, and sending
+         * takes longer for a larger state.
          */
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /*
-         * Raise the log size at which writes are paused, in proportion to the growth of the state.
-         * A workload that only adds data then never causes a pause.
+         * Writes are paused when the log grows too large. Raise that threshold in proportion to the
+         * growth of the state, so that a workload that only adds data never causes a pause.
          */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
@@ -335,8 +338,8 @@ void disk_budget_snapshot_written(struct disk_budget *budget, const struct snaps
         budget->history_in_newest = budget->pending.history_bytes;
         budget->excess_in_newest = budget->pending.excess_bytes;
         /*
-         * Stop counting the log entries that the snapshot covers. They are still on disk, but the
-         * log thread compacts them before the next append.
+         * Stop counting the disk space of the log entries that the snapshot covers. Those entries
+         * are still on disk, but the log thread removes them before the next append.
          */
         budget->pending.log_bytes = 0;
         budget->newest_content_known = true;
@@ -456,10 +459,10 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 /* ---- history ---- */
 
 /*
- * Returns how many bytes of MVCC history fit on disk with the memory engine. History gets only a
- * fraction of the space that the current keys leave free, because it takes up more disk space than
- * its own size. It is stored in two snapshots, and larger snapshots also let the Raft log grow
- * larger.
+ * Returns how many bytes of MVCC history fit on disk with the memory engine. The result is only a
+ * fraction of the space that the current keys leave free, because each byte of history costs
+ * several bytes of disk space. The history is stored in two snapshots, and larger snapshots also
+ * let the Raft log grow larger.
  */
 static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
 {
@@ -499,9 +502,10 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
                                             budget->dropped_at_finished_compaction);
     }
     /*
-     * If the engine is nearly full, lower the history limit by the number of bytes above that
-     * threshold (`excess`). Do this only after all compacted history has been physically removed,
-     * because until then `excess` includes that history.
+     * `excess` is the number of bytes by which the engine exceeds its nearly-full threshold. Set
+     * the history limit at least that far below the current history size. Do this only after all
+     * compacted history has been physically removed, because until then `excess` includes that
+     * history.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
         available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));

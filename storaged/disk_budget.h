@@ -23,8 +23,8 @@
  * A snapshot or flush is due when the Raft log has grown by DISK_BUDGET_LOG_FACTOR times the size
  * of the last snapshot.
  *
- * This threshold is normally at least DISK_BUDGET_LOG_BYTES. Otherwise small writes, which are
- * padded on disk, would cause frequent snapshots.
+ * This threshold normally has a minimum of DISK_BUDGET_LOG_BYTES. Without that minimum, small
+ * writes would cause frequent snapshots, because they are padded on disk.
  *
  * On a nearly full disk, the threshold drops to half of the available space, but never below
  * DISK_BUDGET_LOG_BYTES_MIN.
@@ -41,15 +41,16 @@
 /*
  * The default limit on MVCC history is 1/DISK_BUDGET_HISTORY_SHARE of the engine's size limit, but
  * at most DISK_BUDGET_HISTORY_BYTES. When space is low, the history limit drops as far as
- * DISK_BUDGET_HISTORY_BYTES_MIN. Only a completely full node keeps less history than that.
+ * DISK_BUDGET_HISTORY_BYTES_MIN. A node keeps less history than that minimum only if it is
+ * completely full.
  */
 #define DISK_BUDGET_HISTORY_SHARE     4
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
 #define DISK_BUDGET_HISTORY_BYTES_MIN (UINT64_C(1) << 20)
 /*
- * Extra disk space reserved for the next snapshot, because the state can still grow after disk
- * space has become low. Proposals that are already in flight are still applied, and so are the
- * entries that a follower receives from the leader.
+ * Extra disk space reserved for the next snapshot. It is needed because the state can still grow
+ * after disk space has become low: the node still applies the proposals that are already in flight,
+ * and a follower still applies the entries from the leader.
  */
 #define DISK_BUDGET_IN_FLIGHT_BYTES (UINT64_C(16) << 20)
 /*
@@ -66,14 +67,15 @@
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual RocksDB compaction is due when history that was already compacted still takes up at
- * least this many bytes on disk. That history must also make up at least half of the engine's size.
+ * A manual RocksDB compaction is due when MVCC history that was logically compacted still takes up
+ * at least this many bytes on disk. That history must also make up at least half of the engine's
+ * size.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * A snapshot, a flush or a manual compaction becomes due when disk usage reaches a threshold. If
- * usage reaches this factor times that threshold, the work is overdue, and writes are paused (a
- * write stall).
+ * Factor between the disk usage at which space-freeing work is due and the usage at which it is
+ * overdue. Such work is a snapshot, a flush or a manual RocksDB compaction. While the work is
+ * overdue, writes are paused (a write stall).
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -93,13 +95,15 @@ struct disk_budget_options {
 };
 
 /*
- * Growth of the Raft log since the last flush or the last snapshot. A snapshot counts from the
- * moment it is started, even if it is still being written.
+ * Growth of the Raft log since the last flush or the last snapshot. For a snapshot, growth is
+ * measured from the moment the snapshot was started, even if it is still being written.
  */
 struct disk_budget_log_growth {
     raft_index since;
-    uint64_t baseline_bytes; /* log_store_disk_bytes() when the measurement began */
-    uint64_t bytes;          /* bytes by which the Raft log had grown when it was last measured */
+    /* size of the Raft log on disk (log_store_disk_bytes()) at the start of the measured period */
+    uint64_t baseline_bytes;
+    /* growth of the Raft log since baseline_bytes was recorded, as of the last measurement */
+    uint64_t bytes;
     /* Applied index at the last measurement. */
     raft_index measured_at_index;
     uint64_t measured_at_bytes; /* total bytes applied (applier_bytes()) at the last measurement */
@@ -110,7 +114,7 @@ struct disk_budget_log_growth {
  * snapshot has been deleted.
  */
 struct disk_budget_pending_snapshot {
-    struct snapshot_file file; /* index is 0 if no snapshot is in progress */
+    struct snapshot_file file; /* file.index is 0 if no snapshot is in progress */
     uint64_t bytes;            /* upper bound on the snapshot's size */
     uint64_t freed_bytes;      /* net disk space freed once the snapshot is complete */
     /*
@@ -122,7 +126,8 @@ struct disk_budget_pending_snapshot {
     /* growth of the Raft log, in bytes, between the previous snapshot and the start of this one */
     uint64_t log_bytes;
     /*
-     * growth of the keys and their history, in bytes, between startup and the start of the snapshot
+     * bytes by which the keys and their history had grown since startup, measured when the snapshot
+     * started
      */
     uint64_t kept_bytes;
     uint64_t history_bytes; /* bytes of MVCC history in the snapshot */
@@ -135,26 +140,30 @@ struct disk_budget {
     struct snapshot_file newest; /* newest snapshot; index is 0 if none exists */
     /* true if the newest snapshot is much smaller than its predecessor */
     bool newest_is_much_smaller;
-    bool newest_content_known; /* true if the newest snapshot was written by this process */
+    /*
+     * true if this process wrote the newest snapshot, and therefore knows what the snapshot
+     * contains
+     */
+    bool newest_content_known;
     /*
      * net growth of the state (bytes applied minus bytes compacted; see net_growth_bytes()) at the
      * time when the newest snapshot started
      */
     uint64_t net_growth_at_newest;
     /*
-     * total bytes applied (applier_bytes()) at the start of the newest snapshot; until a snapshot
-     * starts, the total at initialization
+     * total bytes applied (applier_bytes()) when the newest snapshot was started, or at
+     * initialization if no snapshot has been started since
      */
     uint64_t applied_at_newest;
     /*
-     * growth of the keys and their history, in bytes, between startup and the start of the newest
-     * snapshot
+     * value of kept_bytes() when the newest snapshot was started; that function returns how many
+     * bytes the keys and their history have grown since startup
      */
     uint64_t kept_at_newest;
     uint64_t history_in_newest; /* bytes of history in the newest snapshot */
     /*
-     * Size of the MVCC history in the newest snapshot, counting only the bytes above the history
-     * size limit.
+     * Number of bytes by which the MVCC history in the newest snapshot exceeds the history size
+     * limit.
      */
     uint64_t excess_in_newest;
     struct disk_budget_log_growth growth;
@@ -166,13 +175,13 @@ struct disk_budget {
     /* disk space that the Raft log must leave free, as last passed to log_store_reserve() */
     uint64_t reserve_bytes;
     /*
-     * true if a manual compaction has started since initialization; until then, it is unknown how
-     * much disk space compacted history occupies
+     * True if a manual RocksDB compaction has started since initialization. Until one has, it is
+     * unknown how much disk space is still occupied by key history that was already compacted.
      */
     bool has_compacted;
     /*
-     * total bytes that history compaction had removed when the last manual RocksDB compaction
-     * started
+     * total bytes that MVCC history compaction had removed, as measured at the start of the last
+     * manual RocksDB compaction
      */
     uint64_t dropped_at_compaction;
     uint64_t used_at_compaction;     /* engine size when the last manual compaction started */
@@ -182,21 +191,21 @@ struct disk_budget {
     uint64_t net_growth_peak;
     bool compacting; /* true while a manual compaction is running */
     /*
-     * total bytes removed by history compaction, as measured at the start of a manual RocksDB
-     * compaction; refers to the last such compaction that completed
+     * the running total of bytes removed by history compaction, as recorded when the last completed
+     * manual RocksDB compaction was started
      */
     uint64_t dropped_at_finished_compaction;
     /*
-     * peak size of an on-disk engine since the last completed manual compaction, not counting
-     * history that has already been compacted
+     * peak size of an on-disk engine's live data since the last completed manual RocksDB
+     * compaction; live data excludes MVCC history that is compacted but still on disk
      */
     uint64_t needed_bytes;
 };
 
 /*
- * Initializes the budget at startup or after a snapshot was installed. newest is the newest
- * snapshot (index 0 if none exists). Log growth is measured from durable_index, the last entry
- * covered by a snapshot or flush.
+ * Initializes the budget at startup or after a snapshot was installed. `newest` is the newest
+ * snapshot, and has index 0 if there is none. durable_index is the index of the last entry that a
+ * snapshot or flush covers. Log growth is measured from that index.
  */
 void disk_budget_init(struct disk_budget *budget, const struct disk_budget_options *options,
                       const struct snapshot_file *newest, raft_index durable_index);
@@ -240,8 +249,9 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual RocksDB compaction is worthwhile. If the disk is full (is_full), it is
- * worthwhile whenever compacted history occupies any disk space.
+ * Returns true if a manual RocksDB compaction is worthwhile. Such a compaction frees the space of
+ * MVCC history that was already compacted. If the disk is full (is_full), any amount of that space
+ * makes it worthwhile.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 
@@ -249,9 +259,10 @@ bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_ful
 void disk_budget_compaction_started(struct disk_budget *budget);
 
 /*
- * Decides whether to retry the last manual RocksDB compaction. A retry is due if the compaction
- * freed less than half of the expected bytes and the retry limit has not been reached. If so,
- * counts the retry and returns the expected number of bytes. Otherwise returns 0.
+ * Returns the number of bytes that a retry of the last manual RocksDB compaction is expected to
+ * free, or 0 if no retry is due. A retry is due if the compaction freed less than half of the
+ * expected bytes and the retry limit has not been reached. Each nonzero result counts toward that
+ * limit.
  */
 uint64_t disk_budget_take_compaction_retry(struct disk_budget *budget);
 

@@ -6,8 +6,8 @@
 #include "common/log.h"
 
 /*
- * Returns true if a follower is out of disk space, so that the MVCC history needs a lower limit
- * than bytes_max.
+ * Returns true if the MVCC history must be kept smaller than bytes_max because a follower is out of
+ * disk space.
  */
 static bool is_limited_by_follower(const struct history_compactor *compactor, uint64_t bytes_max)
 {
@@ -60,8 +60,8 @@ static void propose(struct history_compactor *compactor, const struct retention_
     }
     compactor->proposed_revision = decision.revision;
     /*
-     * once this compaction is applied, check for the next one without waiting for the usual
-     * interval
+     * Reset the recorded size, so that the history appears to have grown quickly. Once this
+     * compaction is applied, the check for the next one then does not wait for the usual interval.
      */
     compactor->bytes_at_decision = 0;
     compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);

@@ -14,16 +14,17 @@
 #include "storaged/retention.h"
 
 /*
- * Limit on the MVCC history while a follower is out of disk space. Less history makes snapshots
- * smaller, so that a snapshot is more likely to fit on the follower's disk. The follower cannot
- * propose this compaction itself, because it has stopped applying entries.
+ * Limit on the size of the MVCC history while a follower is out of disk space. Less history makes
+ * snapshots smaller, so a snapshot is more likely to fit on the follower's disk. Another member
+ * must propose the compaction that enforces this limit. The follower cannot, because it has stopped
+ * applying entries.
  */
 #define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 /* Time after which a proposed compaction is considered lost if it has not been applied. */
 #define HISTORY_COMPACTOR_RETRY_MS 500
 /*
- * Minimum interval between compactions of history that is older than the retention period. An idle
- * node also checks for due compactions at this interval.
+ * Minimum interval between two compactions that remove history because its retention period has
+ * passed. An idle node also checks at this interval whether a compaction is due.
  */
 #define HISTORY_COMPACTOR_INTERVAL_MS 50
 /*

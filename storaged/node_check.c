@@ -7,8 +7,8 @@
  * member reports its hash in another log entry, and apply/state_check.h compares the hashes.
  *
  * A member acts on the result of a check only if the current storaged process computed a hash for
- * that check. This keeps an old result in a replayed log or a restored backup from starting a
- * repair.
+ * that check. Otherwise an old result could start a repair when the log is replayed or a backup is
+ * restored.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -84,8 +84,9 @@ bool node_check_cancel(struct store_node *node)
 }
 
 /*
- * Starts hashing the state. Called when the log entry that begins a state check has been applied
- * and committed to the engine, before any later entry is applied.
+ * Starts hashing the state for a state check, which compares the hashes of all members. A log entry
+ * begins each check. This function is called after that entry has been applied and committed to the
+ * engine, and before any later entry is applied.
  */
 static void on_check_began(void *ctx)
 {
@@ -260,7 +261,8 @@ bool node_check_owes_alarm(const struct store_node *node)
  * has caught up with the log. Only the leader proposes periodic checks. Any member can propose an
  * extra check when its own state needs checking.
  *
- * A check interval of 0 disables checks, except for those that a member needs to finish its repair.
+ * A check interval of 0 disables checks. Even then, a member proposes a check if it needs one to
+ * finish its repair.
  */
 static void begin_if_due(struct store_node *node, struct ms_instant now)
 {
@@ -282,8 +284,8 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
     begin.round = 0;
     begin.disputed = false;
     /*
-     * In a single-member cluster, there is nothing to compare. A check then runs only to clear the
-     * alarms of an earlier check.
+     * A single-member cluster has no hashes to compare, so it runs a check only to clear the alarms
+     * of an earlier check.
      */
     if (list_members(node, &begin) && (begin.count > 1 || is_quarantined ||
                                        node->check.has_alarms || latest->decision.has_conflict)) {
@@ -353,10 +355,9 @@ static void act_on_decision(struct store_node *node)
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
             /*
-             * This member was repaired from another member's snapshot. Its hash is therefore marked
-             * as a copy (is_copy), which does not count as independent evidence of the correct
-             * state. Keep that mark until the member has reported the hash and its alarm is
-             * cleared.
+             * Keep the is_copy mark until this member has reported its hash and its alarm is
+             * cleared. The mark says that the member was repaired from another member's snapshot.
+             * The hash of such a copy does not count as independent evidence of the correct state.
              */
             return;
         }
@@ -371,14 +372,15 @@ static void act_on_decision(struct store_node *node)
         }
     } else if (decision->agreeing > 1) {
         /*
-         * At least two members agree on a hash that differs from this member's hash, so start a
-         * repair. A single differing member is not enough evidence. For example, a learner that
-         * disagrees with the only voter gets a CORRUPT alarm but is not repaired.
+         * Start a repair, because at least two members agree on a hash that differs from this
+         * member's hash. Disagreement with only one member would not show which state is wrong. For
+         * example, a learner that disagrees with the only voter gets a CORRUPT alarm but is not
+         * repaired.
          */
         check->done.is_handled = true;
         ms_log(MS_LOG_ERROR,
-               "this member's state differs from the majority's; it stops serving and will be "
-               "rebuilt from the leader's snapshot",
+               "this member's state differs from the majority's; the member stops serving "
+               "clients, and its state will be rebuilt from the leader's snapshot",
                MS_F_U64("index", check->done.round), MS_F_U64("hash", check->done.hash),
                MS_F_U64("majority_hash", decision->hash));
         node_repair_begin(node);

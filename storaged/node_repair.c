@@ -7,8 +7,8 @@
  * Raft, because its log is intact and a quorum may need its vote. It also keeps applying entries,
  * so that raftd can keep accepting new ones.
  *
- * The member writes no snapshots and does not compact its log. The rebuild needs the entries that
- * follow the leader's snapshot, so those entries must stay in the log.
+ * The member writes no snapshots and does not compact its log, because the rebuild needs the log
+ * entries that follow the leader's snapshot.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -123,8 +123,8 @@ void node_repair_collect(struct store_node *node)
  * applied index. A snapshot with a lower index could be mistaken for one of this member's own
  * snapshots.
  *
- * Also requests a state check. The check adds an entry to the log, so that even an idle leader
- * reaches the required index.
+ * Also requests a state check. The check adds an entry to the log. Without that entry, an idle
+ * leader would not get past this member's applied index.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -149,10 +149,11 @@ bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *
 }
 
 /*
- * Restarts storaged if corruption was found while writing a snapshot. With the memory engine, the
- * next storaged rebuilds the state from the last snapshot and the log. With an on-disk engine, it
- * repairs the state. If such a repair is impossible, storaged is not restarted, and the engine
- * keeps serving what it can still read.
+ * Restarts storaged if corruption was found while writing a snapshot.
+ *
+ * With the memory engine, the next storaged rebuilds the state from the last snapshot and the log.
+ * With an on-disk engine, the next storaged repairs the state. If the on-disk state cannot be
+ * repaired, there is no restart, and the engine keeps serving what it can still read.
  */
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
@@ -193,8 +194,8 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
         return MS_OK;
     }
     /*
-     * Exit with a code that the supervisor treats as a crash. This is deliberate: after a storaged
-     * crash, the apids release the diverged state.
+     * Deliberately exit with a code that the supervisor treats as a crash. A storaged crash makes
+     * the apids release the diverged state, which they have open for reading.
      */
     return node_fail(node, MS_EXIT_INTERNAL,
                      ms_err_set(err, MS_ECORRUPT, 0,
@@ -208,10 +209,10 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /*
  * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
  *
- * This member may send snapshots despite a CORRUPT alarm in two cases: it has already been
- * repaired, or the state check could not decide which state is correct. Only another state check
- * can clear the alarm in these cases. A lagging member may need a snapshot from this member before
- * it can take part in that check.
+ * A CORRUPT alarm does not prevent sending if this member has already been repaired, or if the
+ * state check (a comparison of the members' state hashes) could not decide which state is correct.
+ * In these two cases, only another state check can clear the alarm. Sending must stay possible,
+ * because a lagging member may need a snapshot before it can take part in that check.
  *
  * The snapshot cannot bias that check, because the hash of a member that has just received a
  * snapshot does not count as evidence (see apply/state_check.h).
@@ -288,15 +289,15 @@ int node_repair_run(struct store_node *node, struct ms_instant now, struct ms_er
     enforce(node);
     if (!quarantine->is_active || repair->thread.busy) {
         /*
-         * Nothing to do: either no repair is in progress, or the diverged state is still being
-         * saved.
+         * Nothing to do. Either no repair is in progress, or the background thread is still saving
+         * this member's diverged state.
          */
     } else if (!quarantine->is_state_kept) {
         start_keeping(node);
     } else if (node_check_owes_alarm(node)) {
         /*
-         * Delay the repair until this member's CORRUPT alarm has been raised, so that the operator
-         * always learns of the divergence.
+         * This member's CORRUPT alarm has not been raised yet. Do not repair the state until it has
+         * been, so that the operator always learns of the divergence.
          */
     } else if (!snapshot_incoming_completed(node->in, &file) || file.index < repair->min_index) {
         wanted_index = repair->min_index;

@@ -16,7 +16,8 @@
 struct process {
     struct ms_worker *worker; /* borrowed */
     struct store_node *node;
-    void *apply_times; /* mapped shared memory that holds a struct apply_times */
+    /* shared memory that records how long ago each log index was applied (struct apply_times) */
+    void *apply_times;
     uv_loop_t loop;
     uv_poll_t control; /* readable when the supervisor has sent a message */
     uv_poll_t wake;    /* readable when the node has work to do */
@@ -143,9 +144,9 @@ static int on_reload(void *ctx, const struct ms_config *config, struct ms_err *e
 }
 
 /*
- * Handles the supervisor's drain request, which asks a worker to finish the requests that it has
- * accepted before shutdown. storaged reports completion immediately, because only the other workers
- * accept requests.
+ * Handles the supervisor's drain request. Before shutdown, that request asks a worker to finish the
+ * client requests that it has accepted. storaged accepts none itself, so it reports completion
+ * immediately.
  */
 static void on_drain(void *ctx)
 {
@@ -217,9 +218,9 @@ static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 }
 
 /*
- * Maps the shared memory that holds struct apply_times. The supervisor keeps this memory across
- * restarts of storaged. After a crash, new memory is created, because a stray write may have
- * corrupted the old contents.
+ * Maps the shared memory that holds struct apply_times. The supervisor keeps this memory, so a
+ * restarted storaged normally reuses it. If the previous storaged crashed, this function creates
+ * new memory instead, because a stray write may have corrupted the old contents.
  */
 static int map_apply_times(struct process *process, struct ms_err *err)
 {

@@ -63,9 +63,9 @@ static uint64_t forced_revision(const struct retention_input *input)
     uint64_t required;
 
     /*
-     * When this member's store is full, compact all history. The compaction affects every member,
-     * not only this one. A follower therefore requests it only if the history takes at least
-     * RETENTION_FOLLOWER_BYTES_MIN.
+     * If this member's store is full, compact all history. A follower does so only if the history
+     * takes at least RETENTION_FOLLOWER_BYTES_MIN, because the compaction also removes the history
+     * of every other member.
      */
     if (input->is_full &&
         (input->is_leader || input->size->bytes >= RETENTION_FOLLOWER_BYTES_MIN)) {
@@ -98,8 +98,8 @@ struct retention_decision retention_decide(struct retention *retention,
                                            .is_forced = forced > expired};
     }
     /*
-     * Each compaction costs a log entry, so wait until enough revisions have expired to justify
-     * that cost.
+     * Each history compaction adds an entry to the Raft log. To keep that cost low, compact only
+     * when enough revisions have expired.
      */
     if (input->is_leader && expired > input->compact_revision + revisions / 10 + 1) {
         return (struct retention_decision){.revision = expired};

@@ -6,8 +6,8 @@
  * still needs it.
  *
  * When space is low, enough history to end the shortage is compacted regardless of these
- * conditions. If no reader needs it, some more history is compacted too, so that the next
- * compaction is not due immediately.
+ * conditions. Some additional history is then compacted as well, so that the next compaction is not
+ * due immediately. That additional part includes only history that no reader needs.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
@@ -24,8 +24,8 @@
 #include "storaged/apply/history_size.h"
 
 /*
- * Minimum retention period. Before the leader compacts old revisions, each member needs this time
- * to report which of them its readers still need.
+ * Minimum retention period. Each member needs this much time to report which old revisions its
+ * readers still need, before the leader compacts those revisions.
  */
 #define RETENTION_MIN_MS 500
 /*
@@ -34,8 +34,9 @@
  */
 #define RETENTION_SAMPLES 512
 /*
- * Minimum history size for a follower that is out of space to request compaction of all history.
- * The compaction removes history on every member, so it is not worthwhile for a smaller history.
+ * A follower that is out of disk space can request that all MVCC history be compacted, but only if
+ * the history is at least this large. For a smaller history, the gain is not worth removing the
+ * history on every member.
  */
 #define RETENTION_FOLLOWER_BYTES_MIN (UINT64_C(1) << 20)
 
@@ -75,8 +76,8 @@ struct retention_decision {
 };
 
 /*
- * Records the time at which the store had its current revision, and returns the compaction that is
- * due, if any. Call this after each batch of applied entries and on each tick.
+ * Records the store's current revision together with the current time. Returns the history
+ * compaction that is due, if any. Call this after each batch of applied entries and on each tick.
  */
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input);

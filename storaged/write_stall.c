@@ -14,9 +14,10 @@
 #include "storaged/node_private.h"
 
 /*
- * Decides whether a full disk makes writes wait or fail. Writes wait if clients have overwritten or
- * deleted at least this many bytes since writes were last rejected, because compaction is then
- * likely to free space. Otherwise writes are rejected.
+ * Threshold that decides whether writes wait or are rejected when the disk is full. It applies to
+ * the bytes that clients have overwritten or deleted since writes were last rejected. At or above
+ * the threshold, writes wait, because compaction is likely to free space. Below it, writes are
+ * rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -82,8 +83,8 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if a full disk should stall writes rather than reject them. While the disk still has
- * space, the function decides in advance, in case the disk fills up before the next call.
+ * Returns true if writes should wait, rather than be rejected, when the disk is full. If the disk
+ * is not full yet, the result says what to do if the disk fills up before the next call.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

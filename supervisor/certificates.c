@@ -1,10 +1,10 @@
 /*
- * Interval at which the TLS files are checked for changes with stat(). Polling is used because
- * inotify misses changes on network file systems, and changes that Kubernetes makes by replacing a
- * symbolic link.
+ * Checks the TLS files for changes by calling stat() every POLL_MS. inotify is not used, because it
+ * misses changes on network file systems. It also misses the changes that Kubernetes makes by
+ * replacing a symbolic link.
  *
- * Changed files are loaded only after they have stayed the same for a whole interval. This normally
- * avoids loading a partly written file, or a new certificate without its new key.
+ * Changed files are loaded only after they have stayed the same for a whole polling interval. This
+ * normally avoids loading a partly written file, or a new certificate without its new key.
  */
 #include "supervisor/certificates.h"
 

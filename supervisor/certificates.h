@@ -34,11 +34,15 @@ struct certificates_poll {
     uv_work_t work;
     struct ms_tsan_sync handoff;
     struct ms_tls_settings settings;
-    uint64_t generation;  /* Value of certificates.generation when the check started. */
+    /*
+     * Value of certificates.generation when the check started. If the two differ later, the TLS
+     * settings were configured again during the check.
+     */
+    uint64_t generation;
     uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */
     /*
-     * True if the files need to be loaded. This check loads them only if they are stable, meaning
-     * that they have not changed again since the previous check.
+     * True if the TLS files are due to be reloaded. The check still postpones the reload if the
+     * files have changed again since the previous check.
      */
     bool may_load;
     bool has_loaded; /* True if loading the files was attempted. The result is in `load`. */
@@ -82,9 +86,8 @@ void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
 
 /*
  * Loads the TLS files that `config` names, sends them to the running workers, and watches the files
- * for changes from now on. Does nothing if `config` disables TLS. If the files are unusable,
- * returns an error and keeps using the previous files. The new files are then loaded as soon as
- * they become usable.
+ * for changes from now on. Does nothing if `config` disables TLS. If the new files are unusable,
+ * returns an error. The previous files then stay in use until the new files become usable.
  */
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
                            struct ms_err *err);

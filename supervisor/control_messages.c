@@ -41,8 +41,8 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     case WORKER_STARTING:
         break;
     /*
-     * A stopping worker is allowed to send READY, because STOP may have been sent while the worker
-     * was still starting.
+     * Ignore READY from a stopping worker. The message is not an error, because the supervisor may
+     * have sent STOP while the worker was still starting.
      */
     case WORKER_STOPPING:
         return;
@@ -77,7 +77,9 @@ static void on_peer_corrupt(struct supervisor *s, struct worker *reporter, const
     report.text[sizeof(report.text) - 1] = '\0';
     offender = worker_table_by_role(&s->workers, report.role, report.instance);
     if (offender == NULL || !worker_table_linked(offender->role->role, reporter->role->role)) {
-        on_protocol_error(reporter, "PEER_CORRUPT names a worker that is not linked to the sender");
+        on_protocol_error(
+            reporter,
+            "the PEER_CORRUPT message accuses a worker that has no IPC link to the sender");
         return;
     }
     ms_log(MS_LOG_ERROR, "IPC protocol violation by worker", MS_F_STR("worker", offender->name),
@@ -103,7 +105,7 @@ static void on_read_ready(struct supervisor *s, struct worker *worker, const voi
     struct ms_read_ready response;
 
     if (worker->role->role != MS_ROLE_RAFTD) {
-        on_protocol_error(worker, "only raftd may send READ_READY");
+        on_protocol_error(worker, "received READ_READY from a worker other than raftd");
         return;
     }
     memcpy(&response, payload, sizeof(response));
@@ -162,7 +164,7 @@ static void on_store_fd(struct worker *worker, const void *payload, int fd)
     memcpy(&stored, payload, sizeof(stored));
     if (stored.kind >= MS_STORED_COUNT) {
         ms_file_close(fd);
-        on_protocol_error(worker, "STORE_FD has an unknown kind");
+        on_protocol_error(worker, "STORE_FD message has an unknown kind of descriptor");
         return;
     }
     ms_file_close(worker->stored_fds[stored.kind]);
@@ -255,9 +257,9 @@ void control_messages_receive(struct supervisor *s, struct worker *worker)
         }
         if (rc == MS_EPEER && !reset_seen) {
             /*
-             * Keep reading after the first connection reset. The kernel reports a reset once if the
-             * worker died without reading all messages that were sent to it. The messages that the
-             * worker sent before it died are still readable after that.
+             * Keep reading after the first connection reset. If the worker died with unread
+             * messages, the kernel reports a reset, but only once. Later reads still return the
+             * messages that the worker sent before it died.
              */
             reset_seen = true;
             continue;

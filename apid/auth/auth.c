@@ -38,7 +38,10 @@ static void read_status(const struct auth *auth, struct ms_raft_status *out)
 struct identity {
     enum ms_result_code code; /* MS_RESULT_OK if `user` is valid */
     uint32_t user;
-    /* True if the credentials suggest that a later auth state has enabled authentication. */
+    /*
+     * True if the credentials suggest that this member's copy of the auth state is out of date, and
+     * that authentication has since been enabled.
+     */
     bool suggests_newer_state;
 };
 
@@ -106,7 +109,10 @@ static struct password_attempt attempt_of(struct http_exchange *exchange,
                                      .address = http_client_address(exchange)};
 }
 
-/* Accepts a password only if it is cached. */
+/*
+ * Identifies a user by password, using only the cache of passwords that were already verified. A
+ * password that is not in the cache is reported as wrong.
+ */
 static struct identity identify_password(const struct auth *auth, const struct ms_auth *state,
                                          const struct password_attempt *attempt)
 {
@@ -252,7 +258,9 @@ static void verify_password(struct auth_call *call, void (*resume)(struct auth_c
 
 /* ---- admitting a request ---- */
 
-/* Starts to verify HTTP Basic credentials, unless that has failed for the user's current password.
+/*
+ * Starts verifying the call's HTTP Basic credentials. Returns false if the call has none, or if
+ * they have already failed verification and the user's password has not changed since.
  */
 static bool try_password(struct auth_call *call, const struct ms_auth *state,
                          void (*resume)(struct auth_call *call))
@@ -342,7 +350,10 @@ static void on_key_added(void *ctx, const struct store_result *result)
     }
 }
 
-/* Adds this process's public key to the auth state, and then issues the token. */
+/*
+ * Adds the public key that verifies this process's tokens to the replicated auth state, and then
+ * issues the token.
+ */
 static void add_key(struct auth_call *call, struct ms_auth_bytes public_key)
 {
     ms_auth_change_encode(

@@ -28,22 +28,28 @@ struct auth_options {
 };
 
 /*
- * An asynchronous call of this module. The caller allocates it, sets the public fields and zeroes
- * the rest. It stays in place until `done` is called or the call is canceled.
+ * State of one asynchronous call into this module. The caller allocates the struct, sets the public
+ * fields and zeroes the rest. The struct must not be moved or freed until `done` is called or the
+ * call is canceled.
  */
 struct auth_call {
     /*
-     * Called once, possibly before the call's function returns. The call has succeeded if the
-     * status is STORE_OK and the code is MS_RESULT_OK.
+     * Completion callback. It runs once, possibly before the function that started the call
+     * returns. The call has succeeded if the result's status is STORE_OK and its code is
+     * MS_RESULT_OK.
      */
     store_done *done;
     void *ctx;
     struct ms_instant deadline;
     struct http_exchange *exchange;
     struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
-    /* If true, auth_admit() first waits for all committed changes, and fails without a quorum. */
+    /*
+     * If true, auth_admit() first waits until this member has applied all committed changes. It
+     * then fails if the cluster has no quorum.
+     */
     bool is_linearizable;
-    uint32_t user; /* as for auth_admit_now(); also set if the user lacks a permission */
+    /* the user's ID (see *user in auth_admit_now()); also set if the user lacks a permission */
+    uint32_t user;
     /* The remaining fields are private. */
     struct auth *auth;
     void (*resume)(struct auth_call *call); /* the step that follows the pending store call */
@@ -61,18 +67,22 @@ struct auth_call {
     };
 };
 
-/* Creates the module and its key for signing tokens. `options` is copied. Returns MS_ENOMEM. */
+/*
+ * Creates the authentication module and its key for signing tokens. `options` is copied. Returns
+ * MS_ENOMEM if allocation fails.
+ */
 int auth_create(const struct auth_options *options, struct auth **out, struct ms_err *err);
 
 /* Frees the module. Pending calls never complete. Accepts NULL. */
 void auth_destroy(struct auth *auth);
 
 /*
- * Returns true if the request's user is known at once and is permitted to perform `request`. After
- * false, the caller must call auth_admit() to learn the outcome.
+ * Returns true if the request's user can be identified without waiting and is permitted to perform
+ * `request`. If the result is false, the caller must call auth_admit() to learn the outcome.
  *
- * *user is set to the user's ID. On entry, it is 0 or the ID from an earlier message of the same
- * stream. That ID is kept while it is valid, so a stream outlives the expiry of its token.
+ * *user is set to the user's ID. On entry, *user is 0, or the ID from an earlier message of the
+ * same stream. That ID is reused as long as it is valid, so a stream keeps working after its token
+ * has expired.
  */
 bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
                     const struct ms_auth_request *request, uint32_t *user);
@@ -93,8 +103,8 @@ void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes 
                 struct ms_auth_bytes password);
 
 /*
- * Hashes a password of at most MS_PASSWORD_BYTES_MAX, which is borrowed until the call ends. The
- * body of the result is the hash, which is stored in `call`.
+ * Hashes `password`, which can be up to MS_PASSWORD_BYTES_MAX bytes long and must stay valid until
+ * the call ends. The hash is returned as the body of the result, and its memory belongs to `call`.
  */
 void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password);
 

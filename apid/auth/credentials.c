@@ -2,7 +2,10 @@
 
 #include <strings.h>
 
-/* If *text starts with `scheme`, in any case, removes it and the spaces that follow it. */
+/*
+ * If *text starts with `scheme` (compared case-insensitively), removes the scheme and the spaces
+ * that follow it.
+ */
 static bool skip_scheme(struct request_text *text, const char *scheme)
 {
     size_t at = strlen(scheme);

@@ -8,7 +8,7 @@
 #include "common/log.h"
 #include "common/work_thread.h"
 
-/* The login queues of one client address. */
+/* Totals over all queues of login attempts from one client address. */
 struct origin {
     struct ms_id_node node; /* node.id is the hash of the address */
     size_t queue_count;
@@ -23,11 +23,15 @@ struct login_queue {
     struct ms_queue_node link; /* in passwords->active or passwords->idle */
     bool is_active;
     uint64_t failures;
-    struct ms_instant ready_at;  /* end of the current delay */
-    struct ms_instant forget_at; /* valid while the queue is idle */
+    struct ms_instant ready_at; /* time at which the delay after failed logins ends */
+    /* when this queue is discarded; valid only while the queue is idle */
+    struct ms_instant forget_at;
 };
 
-/* The input and output of the thread. It is a copy, because the job can be canceled at any time. */
+/*
+ * The input and output of the thread that hashes and verifies passwords. The thread works on this
+ * copy of a job's data, because the job can be canceled at any time.
+ */
 struct task {
     bool is_verification;
     uint32_t user;
@@ -42,13 +46,16 @@ struct passwords {
     struct ms_work_thread thread;
     struct http_watch *watch; /* NULL until the thread has been created */
     struct task task;
-    struct password_job *running; /* the job of `task`, or NULL if it was canceled */
+    /* the job that `task` is working on, or NULL if that job was canceled */
+    struct password_job *running;
     struct login_queue *running_queue;
 
     struct ms_hash_table queues;
     struct ms_hash_table origins;
-    struct ms_queue active; /* the queues that have had jobs since the last passwords_pump() */
-    struct ms_queue idle;   /* all other queues, ordered by forget_at */
+    /* the login queues that have held a job at some time since the last passwords_pump() */
+    struct ms_queue active;
+    /* the login queues that are not in `active`, ordered by their forget_at time */
+    struct ms_queue idle;
     struct ms_queue hash_jobs;
     uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
     struct secret_cache verified;
@@ -56,7 +63,10 @@ struct passwords {
 
 /* ---- the cache of correct passwords ---- */
 
-/* The key of a cache entry. It includes the user ID, which changes with the password. */
+/*
+ * The key of an entry in the password cache. The key includes the user ID. A user gets a new ID
+ * with every password change, so old entries no longer match.
+ */
 struct cache_key {
     size_t len_bytes;
     uint8_t data[sizeof(uint32_t) + MS_PASSWORD_BYTES_MAX];
@@ -346,7 +356,10 @@ void passwords_pump(struct passwords *passwords, const struct ms_auth *state, st
         return;
     }
     passwords->due_ns = UINT64_MAX;
-    /* The callbacks of the jobs can add active queues, but they cannot remove any. */
+    /*
+     * Iterating is safe although advance() runs the callbacks of jobs. A callback can add a queue
+     * to passwords->active, but cannot remove one.
+     */
     for (node = ms_queue_first(&passwords->active); node != NULL;) {
         queue = MS_CONTAINER_OF(node, struct login_queue, link);
         node = ms_queue_next(&passwords->active, node);
@@ -419,7 +432,11 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
         passwords->running = NULL;
     } else if (queue != NULL && job == first_job(&queue->jobs) &&
                queue->ready_at.ns <= ms_clock_now().ns) {
-        /* The client may have concluded from the wait that its password is not the cached one. */
+        /*
+         * Count the canceled attempt as a failed login, so that canceling gives no free password
+         * guesses. A password that is in the cache of correct passwords is accepted at once, so the
+         * delay may already have told the client that its guess is not the cached password.
+         */
         count_failure(queue);
     }
     ms_queue_remove(&job->node);

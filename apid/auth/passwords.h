@@ -28,13 +28,15 @@
 /* When an address has this many queues, all its other user names share one additional queue. */
 #define PASSWORDS_ADDRESS_QUEUES_MAX 256
 
-/* The first failure after these causes the minimum delay, and each further one doubles the delay.
+/*
+ * Number of failed logins that cause no delay. The next failure causes the minimum delay, and each
+ * further one doubles the delay.
  */
 #define PASSWORDS_FREE_FAILURES 3
 #define PASSWORDS_DELAY_MIN_MS  125
 #define PASSWORDS_DELAY_MAX_MS  1000
 
-/* Failures are forgotten when a queue has been empty for this long. */
+/* A queue of login attempts forgets its failed attempts once it has been empty for this long. */
 #define PASSWORDS_FORGET_MS 60000
 
 struct passwords;
@@ -53,7 +55,8 @@ struct password_job {
     void (*done)(struct password_job *job, int rc);
     struct password_attempt attempt;
     uint32_t user; /* ID of the user whose password was verified, or 0 if there is no such user */
-    char hash[MS_PASSWORD_HASH_BYTES]; /* that user's hash, or the result of passwords_hash() */
+    /* the password hash of `user`, or the new hash that passwords_hash() computed */
+    char hash[MS_PASSWORD_HASH_BYTES];
     /* The remaining fields are private. */
     struct ms_queue_node node;
     struct login_queue *queue; /* NULL for passwords_hash() */
@@ -66,8 +69,9 @@ int passwords_create(struct http_server *loop, struct passwords **out, struct ms
 void passwords_destroy(struct passwords *passwords);
 
 /*
- * Returns true if the attempt can be accepted at once, because its password is cached for the user
- * with this ID. After false, the caller must pass the attempt to passwords_verify().
+ * Returns true if the login attempt can be accepted at once, because its password is cached for the
+ * user whose ID is `user`. If the result is false, the caller must pass the attempt to
+ * passwords_verify().
  */
 bool passwords_is_cached(const struct passwords *passwords, const struct password_attempt *attempt,
                          uint32_t user);
@@ -78,7 +82,10 @@ int passwords_verify(struct passwords *passwords, struct password_job *job);
 /* Queues the hashing of job->attempt.password. Such jobs run before all verifications. */
 void passwords_hash(struct passwords *passwords, struct password_job *job);
 
-/* Cancels a pending job. A canceled verification can count as a failure. */
+/*
+ * Cancels a pending job. If the job verifies a password, the cancellation can count as a failed
+ * login attempt.
+ */
 void passwords_cancel(struct passwords *passwords, struct password_job *job);
 
 /*

@@ -7,7 +7,10 @@ void secret_cache_init(struct secret_cache *cache)
     randombytes_buf(cache->key, sizeof(cache->key));
 }
 
-/* Sets entry->digest, and returns the index of the set to which the secret belongs. */
+/*
+ * Hashes the secret into entry->digest. The cache is divided into small sets of entries, and the
+ * function returns the index of the set that this hash selects.
+ */
 static size_t locate(const struct secret_cache *cache, const void *secret, size_t secret_bytes,
                      struct secret_cache_entry *entry)
 {

@@ -15,7 +15,7 @@ struct secret_cache_entry {
     struct token_claims claims; /* claims.user is 0 in an unused entry */
 };
 
-/* Each set holds its entries in the order of insertion, newest first. */
+/* A set-associative cache. Within each set, the most recently inserted entry comes first. */
 struct secret_cache {
     uint8_t key[crypto_shorthash_siphashx24_KEYBYTES];
     struct secret_cache_entry sets[SECRET_CACHE_SETS][SECRET_CACHE_WAYS];
@@ -24,7 +24,9 @@ struct secret_cache {
 /* Initializes a zeroed cache. */
 void secret_cache_init(struct secret_cache *cache);
 
-/* Returns the claims that were stored with the secret, or NULL. They are valid until the next add.
+/*
+ * Returns the token claims that were stored with the secret, or NULL. The claims are valid until
+ * the next call of secret_cache_add().
  */
 const struct token_claims *secret_cache_find(const struct secret_cache *cache, const void *secret,
                                              size_t secret_bytes);

@@ -48,7 +48,10 @@ void token_sign(const struct token_claims *claims,
 /* Decodes a token without verifying it. Returns false if the text is not a token. */
 bool token_parse(struct request_text text, struct token *out);
 
-/* Returns true if the token's signature is valid. This takes about as long as several requests. */
+/*
+ * Returns true if the token's signature is valid. The check is slow: it costs about as much time as
+ * serving several requests.
+ */
 bool token_is_signed_by(const struct token *token,
                         const uint8_t public_key[crypto_sign_PUBLICKEYBYTES]);
 

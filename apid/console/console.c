@@ -17,9 +17,9 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
 
 /*
  * Content-Security-Policy of the console. It keeps untrusted keys and values from becoming markup
- * or code, even if a console script has a bug. The policy requires scripts to pass all markup or
- * code to the browser as Trusted Types objects. It also forbids creating such objects, so scripts
- * cannot insert markup or code at all.
+ * or code, even if a console script has a bug. Two rules together stop scripts from inserting any
+ * markup or code. One makes the browser accept markup and code only as Trusted Types objects. The
+ * other forbids creating such objects.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

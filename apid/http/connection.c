@@ -15,9 +15,9 @@ void http_refresh_poll(h2o_socket_t *socket)
 }
 
 /*
- * Closing a socket that has unread input makes the kernel reset the connection, so the client might
- * never see the response. A duplicate of the socket is therefore kept open until the client closes
- * the connection or a time limit expires (RFC 9112 9.6).
+ * Keeps a duplicate of the socket open until the client closes the connection or a time limit
+ * expires (RFC 9112 9.6). If the socket were closed with unread input, the kernel would reset the
+ * connection, and the client might never see the response.
  */
 void http_linger_on_close(struct http_connection *connection)
 {
@@ -38,7 +38,7 @@ enum http_phase http_connection_phase(const struct http_connection *connection)
         return HTTP_ARRIVING;
     }
     if (!h2o_socket_is_reading(connection->socket)) {
-        /* A complete request has arrived, because that is when libh2o stops reading. */
+        /* libh2o stops reading once a complete request has arrived, so a response is now due. */
         return HTTP_RESPONDING;
     }
     return connection->socket->input->size > 0 ? HTTP_ARRIVING : HTTP_IDLE;

@@ -38,12 +38,16 @@ bool http_is_head(struct http_exchange *exchange);
 struct request_text http_header(struct http_exchange *exchange, const char *name);
 
 /*
- * Returns the value of the header that carries the client's credentials: `token`, which etcd's gRPC
- * clients send, or else Authorization. Both may have the prefix "grpc-metadata-".
+ * Returns the client's credentials. They come from the `token` header, which etcd's gRPC clients
+ * send, or else from the Authorization header. Either header name may have the prefix
+ * "grpc-metadata-".
  */
 struct request_text http_credentials(const struct http_exchange *exchange);
 
-/* The address of a client. An IPv6 address is cut to its first 64 bits, which one host can own. */
+/*
+ * The address of a client. Only the first 64 bits of an IPv6 address are kept, because one host can
+ * own all addresses that share those bits.
+ */
 struct http_address {
     uint8_t bytes[16];
 };
@@ -70,8 +74,8 @@ void *http_attach(struct http_exchange *exchange, size_t size_bytes, void (*on_g
  * Returns true if a response body of body_bytes fits within the memory limit for unsent responses.
  * Small responses always fit.
  *
- * If the body does not fit, this function also disconnects clients that have stopped reading and
- * have a lot of unsent data.
+ * If the body does not fit, this function also frees memory. It disconnects each client that has
+ * stopped reading while a lot of data is waiting to be sent to it.
  */
 bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
 
@@ -91,9 +95,11 @@ void http_respond(struct http_exchange *exchange, const struct response *respons
 struct http_stream_events {
     /*
      * Called when more of the request body has arrived, and at the end of the body. Used only if
-     * the body is streamed (input->is_partial is true). `body` holds all unconsumed bytes. The
-     * callback returns the number of bytes that it consumed, and receives the remainder again with
-     * the next data. The request fails if the unconsumed bytes exceed the body size limit.
+     * the body is streamed (input->is_partial is true).
+     *
+     * `body` holds all bytes that have not been consumed yet. The callback returns how many of them
+     * it consumed. The rest is passed to it again when more data arrives. The request fails if the
+     * unconsumed bytes exceed the body size limit.
      */
     size_t (*on_body)(void *memory, const uint8_t *body, size_t len_bytes, bool is_last);
     /* Called when all queued response data has been passed on for transmission. May be NULL. */
@@ -118,12 +124,12 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * How full a connection can be and still accept a long-lived call, in eighths of the connection's
- * stream and memory limits. For example, a new watch is accepted only while usage is below 6/8 of
- * the limits. The remainder is kept for more urgent calls.
+ * Usage thresholds above which a connection accepts no new long-lived call. The values are eighths
+ * of the connection's stream and memory limits. For example, a new watch is accepted only while
+ * usage is below 6/8 of the limits. The remainder is kept for more urgent calls.
  */
 enum http_stream_share {
-    HTTP_SHARE_WAITING = 6, /* Watches, locks and other calls that wait for events. */
+    HTTP_SHARE_WAITING = 6, /* Limit for watches, locks and other calls that wait for events. */
     HTTP_SHARE_RENEWAL = 7, /* Lease renewals. */
 };
 
@@ -131,9 +137,9 @@ enum http_stream_share {
  * Checks whether the connection can accept another long-lived call, and if so, extends its send
  * timeout. Call this function once, after http_stream().
  *
- * Returns false if the connection is too full, in which case the caller must reject the call. The
- * connection is too full once it uses the fraction `share`/8 of its stream limit or its memory
- * limit.
+ * Returns false if the connection is too full, in which case the caller must reject the call.
+ * `share` gives the threshold in eighths: with a share of 6, the connection is too full at 6/8 of
+ * its stream limit or its memory limit.
  */
 bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
 
@@ -144,9 +150,9 @@ bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_shar
 bool http_is_proxied(struct http_exchange *exchange);
 
 /*
- * Tells the server how many bytes of the request body the caller has taken from on_body and still
- * buffers. These bytes count toward the memory limit for request bodies. The stream gets no HTTP/2
- * window updates until the caller reports 0.
+ * Tells the server how many bytes of the request body the caller is still holding after receiving
+ * them in on_body. These bytes count toward the memory limit for request bodies. The server sends
+ * no HTTP/2 window updates for the stream until the caller reports 0 bytes.
  */
 void http_set_retained_bytes(struct http_exchange *exchange, size_t retained_bytes);
 

@@ -41,8 +41,8 @@
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
 /*
- * apid uses this libh2o response generator for its responses. Its address distinguishes them from
- * the responses that libh2o itself creates.
+ * The libh2o response generator for all responses that apid creates. By comparing a response's
+ * generator with this one, apid can tell its own responses from those that libh2o creates.
  */
 static h2o_generator_t apid_generator;
 
@@ -367,7 +367,10 @@ static void begin(struct http1_exchange *exchange, const struct response *header
 {
     exchange->has_begun = true;
     if (exchange->request->version < 0x101) {
-        /* HTTP/1.0 has no chunked coding, so closing the connection ends the body. */
+        /*
+         * Turn off keep-alive. HTTP/1.0 has no chunked coding, so the only way to mark the end of a
+         * streamed body is to close the connection.
+         */
         exchange->request->http1_is_persistent = 0;
     }
     set_tcp_option(exchange->base.connection, TCP_NOTSENT_LOWAT, SOCKET_UNSENT_BYTES);
@@ -400,8 +403,8 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
     }
     if (!exchange->is_sending) {
         /*
-         * End the request now, since no write is active. Only one write may be active at a time, so
-         * during a write this step is left to on_proceed().
+         * No write is active, so end the request now. Ending it takes a write, and only one write
+         * may be active at a time. If a write is active, on_proceed() ends the request later.
          */
         h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
@@ -506,14 +509,17 @@ static bool is_idle(const struct http_connection *connection)
 }
 
 /*
- * Asks an HTTP/1 connection to close. HTTP_CLOSE_ANNOUNCE and HTTP_CLOSE_GRACE_OVER need no action
- * here. During a graceful shutdown, libh2o itself tells clients to disconnect, by adding
- * "Connection: close" to each response.
+ * Asks an HTTP/1 connection to close. Does nothing for HTTP_CLOSE_ANNOUNCE and
+ * HTTP_CLOSE_GRACE_OVER, the steps of a graceful shutdown. During that shutdown, libh2o already
+ * tells clients to disconnect, by adding "Connection: close" to each response.
  */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
     if (how == HTTP_CLOSE_WHEN_IDLE || how == HTTP_CLOSE_REJECT_INCOMPLETE) {
-        /* libh2o will see end of input when it tries to read the next request. */
+        /*
+         * Shut down the reading side, so that libh2o sees end of input when it tries to read the
+         * next request.
+         */
         (void)shutdown(h2o_socket_get_fd(connection->socket), SHUT_RD);
     }
 }
@@ -521,8 +527,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * Do not call http_connection_phase() while a request is being handled. That function assumes
-     * that the socket is not read during a request, but apid keeps reading it.
+     * While a request is being handled, http_connection_phase() cannot be used. It assumes that
+     * nobody reads the socket during a request, which is not true in apid.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -568,11 +574,11 @@ static void check_all(struct http_server *server, struct http_usage *usage)
 }
 
 /*
- * Rejects an incomplete request with 503 to free memory, if the request exceeds both the size and
- * the age given in `ctx` (a struct http_usage).
+ * Frees memory by rejecting an incomplete request with 503. A request is rejected only if it is
+ * both large and old, by the thresholds in `ctx` (a struct http_usage).
  *
- * libh2o calls this function for each request. Once total memory usage is within the limit, the
- * function returns nonzero, which stops the iteration.
+ * libh2o calls this function for each request. The function returns nonzero, which stops the
+ * iteration, once total memory usage is within the limit.
  */
 static int evict_request(h2o_req_t *request, void *ctx)
 {
@@ -629,8 +635,8 @@ void http1_setup(struct http_server *server)
     h2o_create_filter(path, sizeof(h2o_filter_t))->on_setup_ostream = on_setup_ostream;
     h2o_context_init(&server->context, server->loop, config);
     /*
-     * Disable libh2o's request timeout. libh2o still adds connections to the timeout's list, but
-     * the event loop no longer checks that list.
+     * Disable libh2o's request timeout, by detaching it from the event loop. libh2o still adds
+     * connections to the timeout's list, but they never expire.
      */
     h2o_timeout_dispose(server->loop, &server->context.http1.req_timeout);
 }

@@ -40,7 +40,10 @@
 /* Interval between PING frames, which keep a proxy from ending idle long-lived calls. */
 #define PING_EVERY_MS 20000
 
-/* If a response ends before its request is complete, the stream is reset after this delay. */
+/*
+ * If the server finishes its response while the client is still sending the request, the server
+ * resets the stream after this delay.
+ */
 #define EARLY_RESPONSE_GRACE_MS 1000
 
 /* ---- teardown ---- */
@@ -127,7 +130,8 @@ static void flush(struct http2_connection *connection)
     if (connection->out_bytes > 0) {
         start_writing(connection);
     } else if (is_finished(connection)) {
-        http_linger_on_close(connection->base); /* Let the client read the GOAWAY frame. */
+        /* Delay closing the socket, so that the client can read the GOAWAY frame. */
+        http_linger_on_close(connection->base);
         destroy(connection);
     }
 }
@@ -166,8 +170,9 @@ static bool receive(struct http2_connection *connection)
         done_bytes += (size_t)consumed_bytes;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             /*
-             * Start the write now, so that is_stalled() can detect a client that sends but does not
-             * read. is_stalled() returns true only while a write is in progress.
+             * Start the write now, so that is_stalled() can detect a client that keeps sending
+             * requests but reads no responses. is_stalled() can detect this only while a write is
+             * in progress.
              */
             start_writing(connection);
         }
@@ -410,9 +415,9 @@ static void set_options(nghttp2_option *option, uint32_t streams_max)
     /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);
     /*
-     * Raise libnghttp2's limit on queued acknowledgments, because libnghttp2 enforces it by closing
-     * the connection without a GOAWAY. Floods of acknowledgments are limited by http2_charge()
-     * instead.
+     * Raise libnghttp2's limit on queued acknowledgments. When that limit is exceeded, libnghttp2
+     * closes the connection without sending a GOAWAY. http2_charge() protects against floods of
+     * acknowledgments instead.
      */
     nghttp2_option_set_max_outbound_ack(option, READ_BYTES);
     /*

@@ -102,8 +102,8 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
 }
 
 /*
- * Restarts the timer that detects slow readers. If the connection already has unsent response data,
- * the timer keeps running instead. Call this function before queuing response data.
+ * Restarts the timer that detects slow readers, unless the connection already has unsent response
+ * data. Call this function before queuing response data.
  */
 static void start_send_timer(const struct http2_stream *stream)
 {

@@ -43,9 +43,9 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
 }
 
 /*
- * Returns true if there is enough memory for another stream on this connection. The memory used by
- * streams must be below `eighths`/8 of both the per-connection limit and the server-wide limit. The
- * server-wide limit does not apply to a connection that uses very little memory.
+ * Returns true if there is enough memory for another stream on this connection. Streams have a
+ * per-connection and a server-wide memory limit. Usage must be below the given number of eighths of
+ * each limit. A connection that uses very little memory is exempt from the server-wide limit.
  */
 static bool has_memory(const struct http2_connection *connection, unsigned eighths)
 {

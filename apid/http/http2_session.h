@@ -32,7 +32,10 @@ struct http2_connection {
     struct ms_queue waiting;
     /* Number of dispatched non-streaming requests that have no response yet. */
     size_t pending_count;
-    /* Estimated size of each pending response, based on recent responses. */
+    /*
+     * Estimated size of the response to each pending request. The estimate is based on the sizes of
+     * recent responses.
+     */
     size_t response_estimate_bytes;
     /* True if the server is withholding a flow control window update from at least one stream. */
     bool has_deferred_windows;
@@ -53,8 +56,8 @@ struct http2_connection {
     size_t body_bytes;
     size_t header_bytes; /* Memory that the streams use for headers and bookkeeping. */
     /*
-     * Remaining abuse budget, which wasteful frames use up. The connection is closed if the budget
-     * drops below 0; see http2_charge().
+     * Remaining budget for frames that do no useful work. Each such frame lowers the budget, and
+     * the connection is closed if it drops below 0; see http2_charge().
      */
     int32_t credit;
 };
@@ -126,7 +129,8 @@ bool http2_may_open(const struct http2_connection *connection);
 
 /*
  * Implements the `admit` operation of struct http_protocol. Returns true if the connection can
- * accept another long-lived call.
+ * accept another long-lived call. The connection must be using less than eighths / 8 of its stream
+ * and memory limits.
  */
 bool http2_admit(struct http_exchange *exchange, unsigned eighths);
 

@@ -23,7 +23,10 @@
 /* Memory that one header uses in the request's pool, in addition to its name and value. */
 #define HEADER_MEMORY_BYTES 160
 
-/* Memory usage that is counted for each open stream, excluding its headers. */
+/*
+ * Fixed amount of memory that each open stream is assumed to use. Its headers are counted
+ * separately.
+ */
 #define STREAM_BYTES (4 << 10)
 
 /*
@@ -34,24 +37,28 @@
 #define BODY_CAPACITY_START 1024
 
 /*
- * Limit on the unsent response bytes of a streaming call. Above this limit, the server sends the
- * client no flow control window updates for that call.
+ * Limit on the unsent response bytes of a streaming call. Above this limit, the server sends no
+ * flow control window updates for the call, which keeps the client from sending more requests on
+ * it.
  */
 #define UNREAD_BYTES_MAX (64 << 10)
 /*
- * A connection's next request is not dispatched while its response backlog exceeds this size. The
- * backlog is the unsent response data plus the estimated size of the responses still to come.
+ * Limit on a connection's response backlog, which is the unsent response data plus the estimated
+ * size of the responses still to come. Above this limit, the connection's next request is not
+ * passed to its handler.
  */
 #define UNREAD_RESPONSES_MAX (1 << 20)
 /*
- * Limit on the total size of a connection's request bodies. Above this limit, only the stream with
- * the oldest incomplete body gets HTTP/2 window updates, which allow the client to send more.
+ * Limit on the total size of a connection's request bodies. Above this limit, the server lets the
+ * client continue sending only the oldest incomplete body. It does so by withholding HTTP/2 window
+ * updates from the other streams.
  */
 #define BODIES_BYTES_MAX (16 << 20)
 
 /*
- * Changes to a connection's abuse budget, which limits useless work. A wasteful frame subtracts its
- * cost from the budget, and a useful frame adds its gain. See http2_charge().
+ * Each connection has an abuse budget, which limits how much useless work a client can cause. A
+ * wasteful frame lowers the budget by one of these costs, and a useful frame raises it by one of
+ * these gains. See http2_charge().
  */
 #define FRAME_COST   10
 #define RESET_COST   20
@@ -321,9 +328,10 @@ void http2_set_retained_bytes(struct http_exchange *exchange, size_t retained_by
 }
 
 /*
- * Returns true if the connection's response backlog is small enough to dispatch another request.
- * The backlog is the unsent responses plus an estimate for the pending ones. It excludes streaming
- * responses, so that an unread watch does not delay other calls.
+ * Returns true if the connection's response backlog is small enough to pass another request to its
+ * handler. The backlog is the size of the unsent responses plus the estimated size of those still
+ * to come. Streaming responses are not counted, so a watch that the client does not read cannot
+ * delay other calls.
  */
 static bool may_dispatch(const struct http2_connection *connection)
 {
@@ -535,8 +543,8 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     (void)session;
     if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != NGHTTP2_NO_ERROR) {
         /*
-         * A stream reset that the client provokes counts toward the connection's limit on wasteful
-         * frames (CVE-2025-8671).
+         * A client can provoke the server into resetting streams (CVE-2025-8671). Count each such
+         * reset toward the connection's limit on wasteful frames.
          */
         http2_charge(connection, RESET_COST);
     }

@@ -59,8 +59,8 @@ struct http_options {
      */
     bool (*wants_stream)(void *ctx, const struct request_input *input);
     /*
-     * Returns true if requests need credentials, in which case allowed_hosts does not apply. May be
-     * NULL.
+     * Optional callback. Returns true if requests need credentials. The Host header is then not
+     * checked against allowed_hosts.
      */
     bool (*requires_credentials)(void *ctx);
     void *ctx;

@@ -67,8 +67,8 @@ struct http_protocol {
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
     /*
      * Returns true if the connection can accept another long-lived call; see
-     * http_admit_long_lived(). This callback is NULL if the protocol never lets one call delay
-     * other calls.
+     * http_admit_long_lived(). This callback is NULL for a protocol that needs no such limit,
+     * because its calls never delay each other.
      */
     bool (*admit)(struct http_exchange *exchange, unsigned eighths);
     /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */

@@ -6,9 +6,9 @@
  * of incomplete requests, so each check adds up the sizes of all requests.
  *
  * If the total exceeds half of the memory limit, incomplete requests that arrive slowly are
- * rejected. If the total exceeds the whole limit, any incomplete request can be rejected. Rejection
- * starts with the oldest connection and stops once the total fits. It skips connections that use
- * less than an equal share of the limit.
+ * rejected. If the total exceeds the whole limit, any incomplete request can be rejected. The check
+ * rejects the requests of the oldest connection first, and stops once the total fits. It skips
+ * connections that use less than an equal share of the limit.
  */
 #include "apid/http/request_limits.h"
 

@@ -45,8 +45,9 @@ void call_respond(const struct call *call, const struct response *original)
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
         /*
-         * There is no memory to queue this response, so send an error instead. Only reads have
-         * large responses, so this error never hides a successful write.
+         * There is no memory to queue this response, so send an error instead. This happens only
+         * for large responses, and only reads have those. A successful write is therefore never
+         * reported as failed here.
          */
         response = response_error(API_ERROR_BUSY);
     }
@@ -143,7 +144,10 @@ static void reject_denied(const struct call *call, const struct store_result *re
     struct response response = response_error(call_error_of_denial(result->code));
 
     if (response.status == 401) {
-        /* Do not offer Basic to a script in a browser, which would open a password dialog. */
+        /*
+         * Do not offer Basic authentication to a script in a browser, because the browser would
+         * open a password dialog.
+         */
         response.challenge =
             request_text_equals(http_header(call->exchange, "sec-fetch-dest"), "empty") ||
                     result->code == MS_RESULT_INVALID_TOKEN

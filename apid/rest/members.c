@@ -9,7 +9,9 @@
 struct change_call {
     struct call call;
     struct store_member_change change;
-    /* Store read that checks whether the request path also names an existing key. */
+    /*
+     * Reads the key that has the same name as the request path, to check whether such a key exists.
+     */
     struct store_read_request read_request;
     struct ms_op op;
 };

@@ -32,8 +32,8 @@ void call_respond(const struct call *call, const struct response *response);
 void call_reject(const struct call *call, enum api_error error);
 
 /*
- * If the store call failed, or its user was unknown or lacked a permission, responds with that
- * error and returns true.
+ * Responds with an error and returns true in three cases: the store call failed, the requesting
+ * user is unknown, or that user lacks a permission.
  */
 bool call_reject_if_failed(const struct call *call, const struct store_result *result);
 

@@ -99,7 +99,7 @@ static void prepare_read(struct read_call *read, const struct ms_key_range *rang
     if (is_list) {
         /*
          * Read at most LIST_BYTES_MAX of keys and values from the store. That is enough to fill the
-         * listing, because their JSON encoding is always larger.
+         * listing, because keys and values always grow when they are encoded as JSON.
          */
         read->op.get.page_bytes = LIST_BYTES_MAX;
         read->op.get.limit = request->limit;

@@ -15,7 +15,10 @@ static bool is_monitoring_target(struct request_text target)
            request_text_equals(path, "/livez") || request_text_equals(path, "/readyz");
 }
 
-/* What a kind of request requires before its handler runs. The store then checks the keys. */
+/*
+ * The handler for one kind of request, and the authorization that is required before the handler
+ * runs. Permissions on individual keys are checked later, by the store.
+ */
 struct route {
     void (*start)(const struct call *call);
     enum ms_auth_need need;
@@ -72,7 +75,10 @@ static void on_client_gone(void *memory)
 static void admit(struct call *call)
 {
     const struct route *route = &routes[call->request.kind];
-    /* A member that is still catching up might not know that membership changes need a user. */
+    /*
+     * Authorize requests that need the root role, such as membership changes, against up-to-date
+     * data. A member that is still catching up might not know that authentication is enabled.
+     */
     const bool is_linearizable = route->need == MS_NEED_ROOT;
     struct ms_auth_request request = {.need = route->need};
     struct admission *admission;

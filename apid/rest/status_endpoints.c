@@ -24,8 +24,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .outage = store_outage(rest->store),
         .memory_full = store.is_full && in_memory,
         /*
-         * Report a full RocksDB store as log_full. A full RocksDB store and a full Raft log both
-         * mean that the disk is full, so they share this field.
+         * log_full is also set if the RocksDB store is full, because a full RocksDB store and a
+         * full Raft log both mean that the disk is full.
          */
         .log_full = store.is_full && !in_memory,
         .alarms = store.alarms,

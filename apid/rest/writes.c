@@ -141,9 +141,9 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
 }
 
 /*
- * Builds the store operation for a REST write: a put, or a delete of all keys with a prefix. Stores
- * the range of affected keys in *range. For a PATCH request, the caller needs only *range, and
- * builds the operations separately.
+ * Builds the store operation for a REST write: either a put, or a delete of all keys with a prefix.
+ * Sets *range to the range of affected keys. For a PATCH request, the caller uses only *range, and
+ * builds the operations itself.
  */
 static void prepare_op(const struct call *call, struct ms_key_range *range, struct ms_op *out)
 {

@@ -1,8 +1,9 @@
 /*
  * Keeps apid's copy of the auth state, and authorizes reads with it.
  *
- * A read is authorized just before its result is delivered. The copy is then at least as new as the
- * data that was read, so a read never reveals a value that was written after a revocation:
+ * A read never reveals a value that was written after the user's permission was revoked. The read
+ * is authorized just before its result is delivered, and two rules ensure that apid's copy is then
+ * at least as new as the data that was read:
  *
  *   - storaged sends AUTH_STATE before any response that depends on a later state.
  *   - A direct read of the memory engine waits if that engine has a newer auth state (view.c).
@@ -40,7 +41,9 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
     if (rc == MS_ENOMEM) {
         access_out_of_memory();
     }
-    /* A restarted storaged can replay old entries. Revoked permissions must not return meanwhile.
+    /*
+     * Ignore users and roles that are older than the current ones. A restarted storaged can report
+     * them while it replays old entries, and accepting them would bring back revoked permissions.
      */
     if (rc == MS_OK && received.index >= store->auth.index) {
         ms_auth_fini(&store->auth);
@@ -104,7 +107,8 @@ bool access_permits_leases(struct store *store, const struct store_read_request 
     while (req->leases->kind == MS_LEASE_READ_KEYS &&
            ms_lease_payload_next_key(&payload, &key.key, &key.key_bytes)) {
         if (!store_authorize_range(store, req->user, &key, denial)) {
-            denial->body_bytes = 0; /* the user must not learn the name of the key */
+            /* omit the key's name from the error, because the user may not access that key */
+            denial->body_bytes = 0;
             return false;
         }
     }

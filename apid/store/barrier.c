@@ -55,9 +55,9 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if this node held a valid leader lease when `status` and its commit index were read.
- * The function compares the end of the lease with the current time. That is enough, because a lease
- * that has not ended now had not ended at that earlier time either.
+ * Returns true if this node held a valid leader lease at the time when `status`, including its
+ * commit index, was read. It is enough to check that the lease in `status` is still valid now,
+ * because it was then also valid at that earlier time.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -81,10 +81,10 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     }
     if (is_sole_voter(&status) && status.member_count <= 1) {
         /*
-         * This node is the only member, and it applies each write before acknowledging it. The read
-         * therefore need not wait for the commit index. The store might be in the middle of a
-         * rebuild, however, so the read still waits until the minimum index that storaged set
-         * (barrier->floor) is applied.
+         * The read need not wait for the commit index, because this node is the only member and
+         * applies each write before acknowledging it. However, storaged might be rebuilding the
+         * store. The read therefore still waits until the store has applied barrier->floor, the
+         * minimum index that storaged has set for reads.
          */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
@@ -157,8 +157,8 @@ static raft_index lowest_awaited_index(const struct barrier *barrier)
 }
 
 /*
- * Serves the reads whose required index has been applied, until this event loop iteration reaches
- * its limit on bytes read.
+ * Serves the reads that were waiting for a log index that has now been applied. Stops early if this
+ * event loop iteration reaches its limit on the number of bytes read.
  *
  * The serve callback can cancel other reads, so the next read is looked up only after the callback
  * returns.
@@ -297,9 +297,9 @@ void barrier_on_store_closed(struct barrier *barrier)
 {
     barrier->store_open = false;
     /*
-     * Some reads were waiting for a log index to be applied. Make them wait for the store to reopen
-     * instead. For simplicity, the index that each read needs is computed again when the store
-     * reopens.
+     * Move the reads that are waiting for a log index to be applied to the queue of reads that wait
+     * for the store to reopen. For simplicity, the index that each read needs is computed again
+     * when the store reopens.
      */
     ms_queue_append_all(&barrier->for_store, &barrier->for_applied);
     barrier->applied_request = 0;

@@ -44,16 +44,16 @@ struct barrier_read {
 struct barrier_port {
     void *ctx;
     /*
-     * True if storaged performs the reads. In that case storaged, rather than the barrier, waits
-     * until each read's index is applied.
+     * True if storaged performs the reads. The barrier then does not wait until a read's log index
+     * is applied, because storaged waits for that itself.
      */
     bool store_waits;
     /* Copies raftd's status. Returns false if no consistent copy is available right now. */
     bool (*status)(void *ctx, struct ms_raft_status *out);
     struct ms_instant (*now)(void *ctx);
     /*
-     * Gets the applied index. Returns false if the store cannot be read. Not called if store_waits
-     * is set.
+     * Gets the applied index. Returns false if the store cannot be read. Not called if storaged
+     * performs the reads (store_waits is true).
      */
     bool (*applied)(void *ctx, raft_index *out);
     /*
@@ -69,10 +69,10 @@ struct barrier_port {
      */
     bool (*has_budget)(void *ctx);
     /*
-     * serve() performs the read `op`, and reject() fails it with an enum ms_reject_reason. The
-     * barrier removes the read from its queues before either call. If storaged performs the reads
-     * (store_waits is true), serve() must pass op->index to storaged. storaged then waits until
-     * that index is applied.
+     * serve() performs the read `op`. reject() fails the read, and `reason` is an enum
+     * ms_reject_reason. The read is no longer in any of the barrier's queues when either function
+     * is called. If storaged performs the reads (store_waits is true), serve() must pass op->index
+     * to storaged, which delays the read until that log index is applied.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
@@ -84,8 +84,8 @@ struct barrier {
     bool store_open;
     bool floor_passed;
     /*
-     * linearizable reads wait until this Raft index is applied; storaged sends the index as
-     * read_floor in its STORE_OPENED message
+     * lowest applied index at which linearizable reads are allowed; it comes from the read_floor
+     * field of storaged's STORE_OPENED message
      */
     raft_index floor;
 
@@ -123,9 +123,9 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
 
 /*
  * Like barrier_check(), for a read that needs no ReadIndex request. The read must wait until the
- * applied index reaches `from`. The applied index must also reach barrier->floor, the minimum that
- * storaged set when it opened the store. That minimum keeps a rebuilt store from returning older
- * data than earlier reads did.
+ * applied index reaches both `from` and barrier->floor. The floor is a minimum index that storaged
+ * set when it opened the store. It keeps a rebuilt store from returning older data than earlier
+ * reads did.
  */
 enum barrier_wait barrier_check_from(struct barrier *barrier, raft_index from, raft_index *index);
 
@@ -165,8 +165,8 @@ void barrier_on_store_replaced(struct barrier *barrier);
 
 /*
  * Marks the store as readable, and releases the reads that were waiting for the store to open. Pass
- * true for is_new if this store replaces the previous one. Reads then wait until the new store has
- * applied the log up to index `floor`.
+ * true for is_new if the store that opened is a replacement for the previous one. In that case,
+ * reads still wait until the new store has applied the log up to the index given in `floor`.
  */
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new);
 

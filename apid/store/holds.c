@@ -2,9 +2,9 @@
  * Tells automatic compaction the oldest revision that this process's reads still need. Protecting a
  * revision in this way is called a hold.
  *
- * A pending read holds its revision until the read ends. A paginated read holds its revision for
- * HOLDS_PAGE_SECONDS, because the client might ask for the next page. apid/watch/hold.c computes
- * the hold for watches.
+ * A pending read holds its revision until the read ends. After returning a page, a paginated read
+ * holds its revision for HOLDS_PAGE_SECONDS, because the client might ask for the next page.
+ * apid/watch/hold.c computes the hold for watches.
  */
 #include "apid/store/private.h"
 
@@ -12,7 +12,7 @@
 
 /*
  * Interval for recomputing the oldest revision that reads still need. The recomputation runs only
- * while some read needs a revision to be kept.
+ * while at least one read is protecting a revision from automatic compaction.
  */
 #define REFRESH_MS 250
 

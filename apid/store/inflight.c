@@ -139,8 +139,8 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 bool inflight_rejected(struct inflight_op *op)
 {
     /*
-     * an operation may be sent several times; ignore the rejection if every sent copy has already
-     * been rejected
+     * An operation may be sent several times, and op->copies counts the copies that have not been
+     * rejected. If that count is already 0, this rejection is ignored.
      */
     if (op->copies > 0) {
         op->copies--;

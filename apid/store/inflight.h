@@ -104,9 +104,9 @@ size_t inflight_resend_older(struct inflight *table, struct ms_instant limit);
 bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out);
 
 /*
- * Records that one sent copy of op was rejected. Returns true if all sent copies have now been
- * rejected, so op cannot be applied unless it is sent again. Returns false if another copy might
- * still be applied.
+ * Records the rejection of one copy of op, which may have been sent several times. Returns true if
+ * every copy has now been rejected. In that case op cannot be applied unless it is sent again.
+ * Returns false if another copy might still be applied.
  */
 bool inflight_rejected(struct inflight_op *op);
 

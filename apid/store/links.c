@@ -38,9 +38,10 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles STORE_OPENED for RocksDB. After a restart, storaged can have a lower applied index than
- * before, so reads must wait until it has caught up. This function therefore always reports the
- * store as replaced, which makes reads wait for the index opened->read_floor (see barrier.h).
+ * Handles storaged's STORE_OPENED message when the engine is RocksDB. A restarted storaged can have
+ * a lower applied index than before, so reads must wait until it has caught up. To make them wait,
+ * this function always tells the read barrier (barrier.h) that the store was replaced. Reads then
+ * wait until opened->read_floor is applied.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -81,7 +82,10 @@ static bool get_private_payload(struct store *store, const struct ms_ipc_message
     if (message->payload_bytes == 0 || store->storaged.link.reassembled != NULL) {
         return true;
     }
-    /* this buffer never grows beyond the maximum size of one message in the IPC ring */
+    /*
+     * Reuse the buffer. It stays bounded, because it holds the payload of only one message from the
+     * IPC ring.
+     */
     store->payload_copy.used = 0;
     if (ms_result_bytes(&store->payload_copy, message->payload, message->payload_bytes) != MS_OK) {
         on_out_of_memory(store, message);
@@ -104,8 +108,8 @@ static void set_halt(struct store *store, enum ms_outage halt)
         call_fail_all(store);
     } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
         /*
-         * resend the proposals, because their results were ignored while this member's data was
-         * diverged
+         * This member's data is no longer diverged. Resend the proposals, because their results
+         * were ignored while it was.
          */
         proposals_send_again(store);
     }
@@ -152,7 +156,11 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
             message->payload_bytes >= sizeof(directory)) {
             return false;
         }
-        store->has_auth = true; /* AUTH_STATE is omitted if there are no users or roles */
+        /*
+         * The users and roles are now known even if no AUTH_STATE arrived, because storaged omits
+         * that message if there are none.
+         */
+        store->has_auth = true;
         if (message->payload_bytes == 0) {
             on_remote_store_opened(store, &body.opened);
             return true;
@@ -243,7 +251,7 @@ static void replace_link(struct worker_link *sibling, struct ms_link *link)
     sibling->doorbell = loop->watch(loop->loop, link->doorbell_fd, on_doorbell, sibling, &err);
     if (sibling->doorbell == NULL) {
         ms_log_err(MS_LOG_ERROR, "cannot add an IPC link to the event loop", &err);
-        worker_link_fail(sibling, "cannot add the link to the event loop");
+        worker_link_fail(sibling, "cannot add the IPC link to the event loop");
     }
 }
 
@@ -286,8 +294,8 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         if (store->options.storage == MS_STORAGE_MEMORY &&
             (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
             /*
-             * Stop reading the memory engine's file, because the restarted storaged will rebuild
-             * it. Either the file was removed, or storaged crashed and might have corrupted it.
+             * Either storaged crashed and might have corrupted the memory engine's file, or the
+             * file was removed. The restarted storaged will rebuild the file, so stop reading it.
              */
             reads_close_view(store);
         }

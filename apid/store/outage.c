@@ -25,16 +25,15 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
 
     if (health->raft.member_count <= 1) {
         /*
-         * A sole member never counts as lagging. Lag matters only if another member can show newer
-         * data to a client.
+         * The only member of a cluster never counts as lagging, because no other member can show
+         * newer data to a client.
          */
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * The member has applied the target, which is the commit index that was recorded when the
-         * timer started. That alone does not end the lag, because even a member that is always too
-         * slow gets there eventually. The member has recovered only if it got there within the time
-         * limit.
+         * The member has now applied the target: the commit index at the time when the timer
+         * started. A lagging member counts as recovered only if it reached the target within the
+         * time limit. Even a member that is always too slow would reach the target eventually.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {

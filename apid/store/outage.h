@@ -18,26 +18,27 @@ struct outage_detector {
     uint64_t request_timeout_ms;
 
     /*
-     * a committed Raft index; the time that this member takes to apply it shows whether the member
-     * is lagging
+     * a committed Raft index that this member is expected to apply; the member is lagging if it
+     * takes too long to do so
      */
     raft_index target;
     /*
-     * time at which the detector started waiting for index `target` to be applied; 0 before the
-     * first check
+     * time at which the outage detector started waiting for the Raft index in `target` to be
+     * applied; 0 before the first check
      */
     struct ms_instant target_since;
     bool is_lagging;
 };
 
 /*
- * Returns the outage that `health` indicates, if any. Call this function at short intervals, and
- * only if health->has_raft is true. It does not detect a halt, in which storaged stops applying
- * entries.
+ * Returns the reason, if any, why this member cannot serve current data according to `health`. Call
+ * this function at short intervals, and only if health->has_raft is true. The function does not
+ * detect a halt, in which storaged stops applying entries.
  *
- * A member is lagging while it takes too long to apply entries that it knows to be committed. The
- * limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is longer.
- * Linearizable reads on a lagging member therefore time out.
+ * A member counts as lagging while it takes too long to apply entries that it knows to be
+ * committed. The time limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout,
+ * whichever is longer. Because the limit is at least the request timeout, linearizable reads on a
+ * lagging member time out.
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now);

@@ -33,17 +33,23 @@ struct worker_link {
     struct ms_instant down_since; /* time at which the link closed; valid only while it is closed */
     /* true once a message has arrived on this link, which proves that the worker has started */
     bool has_received;
-    /* time at which the worker went down; valid only while has_received is false */
+    /*
+     * time at which the worker went down; valid only until the new worker's first message sets
+     * has_received
+     */
     struct ms_instant silent_since;
 };
 
 /*
- * After each page of a paginated range read, automatic compaction keeps the revision of that read
- * available for this long.
+ * Time for which automatic compaction keeps the revision of a paginated range read available. The
+ * time starts again with each page.
  */
 #define HOLDS_PAGE_SECONDS 10
 
-/* The oldest revision that paginated range reads used during one particular second. */
+/*
+ * The oldest revision used by the paginated range reads that ran during one particular second.
+ * Automatic compaction keeps that revision until the time until_second.
+ */
 struct page_hold {
     uint64_t until_second;
     uint64_t revision;
@@ -56,7 +62,7 @@ struct page_hold {
 struct holds {
     struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
     struct ms_queue pending; /* pending reads that may take several steps */
-    /* lower bound on the revisions that the reads in `pages` and `pending` still need */
+    /* no read in `pages` or `pending` needs a revision older than this */
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
     uint64_t watches;
@@ -81,7 +87,7 @@ struct store {
     uint64_t known_revision; /* highest revision seen in any result */
 
     struct ms_auth auth;
-    bool has_auth; /* true once storaged has reported the content of `auth` */
+    bool has_auth; /* true once storaged has sent the users and roles, which are stored in `auth` */
 
     struct outage_detector detector;
     /* the reason why storaged has stopped applying entries, or MS_OUTAGE_NONE */
@@ -106,7 +112,9 @@ struct store {
 
     struct ms_queue backups_unsent; /* backups whose next chunk has not been requested yet */
     struct ms_queue backups_sent;
-    /* number of active backups, plus the ended backups listed in backups_ended */
+    /*
+     * number of active backups, plus the number of ended backups whose BACKUP_END is still unsent
+     */
     size_t backups_count;
     uint64_t last_backup;
     /* ids of ended backups whose BACKUP_END has not been sent yet */
@@ -132,7 +140,10 @@ struct store_call_kind {
      * extended the deadline.
      */
     bool (*extend)(struct store_call *call, struct ms_instant now);
-    /* Optional. Returns true if call_fail_all() must leave the call pending. */
+    /*
+     * Optional. Returns true if this store call must stay pending when call_fail_all() fails the
+     * others.
+     */
     bool (*outlasts_halt)(const struct store_call *call);
 };
 
@@ -166,8 +177,8 @@ void call_expire_due(struct store *store, struct ms_instant now);
 void call_reject_halted(const struct store_call *call);
 
 /*
- * Fails the pending calls after storaged has stopped applying entries (a halt). Reads fail with
- * STORE_HALTED, and other calls fail with a status that means "outcome unknown". As an exception, a
+ * Fails the pending calls. Call it when storaged has stopped applying entries. Reads fail with
+ * STORE_HALTED. Other calls fail with a status that means "outcome unknown". As an exception, a
  * proposal with an on_overdue callback stays pending.
  */
 void call_fail_all(struct store *store);
@@ -198,7 +209,9 @@ void worker_link_close(struct worker_link *sibling);
 /* Handles the payload of AUTH_STATE. Returns false if it is malformed. */
 bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes);
 
-/* Exits because an AUTH_STATE message was lost. Continuing would keep revoked permissions in force.
+/*
+ * Exits the process. Called when apid has no memory for an update of the users and roles
+ * (AUTH_STATE). Without that update, apid would keep honoring revoked permissions.
  */
 _Noreturn void access_out_of_memory(void);
 
@@ -259,10 +272,12 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
                           const uint8_t *body, size_t body_bytes);
 
 /*
- * Handles a PROPOSE_REJECTED message from raftd. A proposal might have been sent several times, and
- * the message rejects only one copy. Normally, the proposal fails once every copy has been
- * rejected. If the reason is MS_REJECTED_RETRY_LATER, the proposal stays pending. If the reason is
- * MS_REJECTED_REMOVED, the proposal fails without waiting for the other copies.
+ * Handles a PROPOSE_REJECTED message from raftd. The message rejects only one copy of a proposal,
+ * which might have been sent several times. Normally, the proposal fails once every copy has been
+ * rejected.
+ *
+ * Two reasons are exceptions. With MS_REJECTED_RETRY_LATER, the proposal stays pending. With
+ * MS_REJECTED_REMOVED, it fails without waiting for the other copies.
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
@@ -312,8 +327,8 @@ void reads_close_view(struct store *store);
 void holds_init(struct store *store);
 
 /*
- * If a new read is paginated, protects its revision from automatic compaction, so that the client
- * can request the next page.
+ * Call this function for each new read. If the read is paginated, its revision is protected from
+ * automatic compaction, so that the client can request the next page.
  */
 void holds_on_read(struct store *store, const struct store_read_request *req);
 
@@ -377,8 +392,8 @@ void remote_on_store_lost(struct store *store);
 /* ---- lease_times.c --------------------------------------------------------------------------- */
 
 /*
- * Sends queries for remaining lease times to raftd, including repeats of pending queries, until the
- * IPC ring buffer is full.
+ * Sends raftd the queries for the remaining time of leases, until the IPC ring buffer is full. This
+ * includes repeating queries that have no result yet.
  */
 void lease_times_send(struct store *store, struct ms_instant now);
 

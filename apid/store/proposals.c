@@ -94,9 +94,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct store_call *call = &proposal->call;
 
     /*
-     * Reject proposals while storaged reports that this member has halted. The exception is an
-     * alarm command on a member that halted because its data diverged. Such a member still applies
-     * entries, and the operator needs alarm commands to see the alarm.
+     * Reject proposals while storaged reports that this member has halted. Alarm commands are still
+     * accepted if the member halted because its data diverged. Such a member still applies entries,
+     * and the operator needs alarm commands to see the alarm.
      */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
@@ -194,9 +194,9 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * Returns true if this node forwards its proposals to a leader. Only a forwarded proposal can be
- * lost without notice. A leader detects the loss of its own proposals, and a node without a leader
- * does not forward any.
+ * Returns true if this node forwards its proposals to a leader. Only then can a proposal be lost
+ * without this node noticing. If this node is the leader, it detects the loss of its own proposals.
+ * If there is no leader, nothing is forwarded.
  */
 static bool is_forwarding(const struct store *store)
 {
@@ -260,8 +260,8 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
         return true;
     }
     /*
-     * This member's data has diverged from that of the other members, so the proposal's result
-     * could be wrong. Ignore the result. The proposal is resent after the data has been repaired.
+     * If this member's data has diverged from the other members' data, ignore the result, because
+     * it could be wrong. The proposal is resent after the data has been repaired.
      */
     if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
         return true;

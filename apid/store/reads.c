@@ -85,8 +85,8 @@ static bool is_for_view(const struct store *store, const struct store_read_reque
 }
 
 /*
- * Returns true if another read may run in this event loop iteration. RocksDB reads are not limited
- * here, because storaged bounds them.
+ * Returns true if another read may run in this event loop iteration. With RocksDB, apid sets no
+ * such limit, because storaged limits the reads itself.
  */
 static bool has_budget(const struct store *store)
 {
@@ -378,8 +378,8 @@ void reads_pump(struct store *store)
     barrier_pump(&store->barrier);
     if (store->iteration_bytes > half) {
         /*
-         * Leave half of this event loop iteration's byte limit for new reads, even if the queued
-         * reads used more than the other half.
+         * Count at most half of this event loop iteration's byte limit as used, even if the queued
+         * reads used more. This leaves the other half for new reads.
          */
         store->iteration_bytes = half;
     }

@@ -4,8 +4,8 @@
  * Every read is one round trip. A single-key lookup uses STORE_GET, and any other read uses
  * STORE_READ.
  *
- * Each request carries the applied index that storaged must wait for. If storaged restarts, pending
- * reads return to the read barrier, which determines a new index.
+ * Each request carries the applied index that storaged must wait for. If storaged restarts, the
+ * read barrier (barrier.h) determines a new index for each pending read.
  */
 #include <string.h>
 
@@ -27,7 +27,10 @@ static struct store_read_request *find(struct store *store, uint64_t request)
 
 static int send_get(struct ms_link *link, const struct store_read_request *req)
 {
-    /* The cheapest way to wait for an index is to look up a key and ignore the result. */
+    /*
+     * Some requests only need to wait until storaged has applied a log index. The cheapest way to
+     * do that is to look up a dummy key and ignore the result.
+     */
     static const struct ms_op any_key = {.range = {.key = (const uint8_t *)"", .key_bytes = 1}};
     const struct ms_op *op = req->is_barrier_only ? &any_key : req->op;
     const struct ms_store_get body = {
@@ -119,8 +122,9 @@ void remote_start(struct store *store, struct store_read_request *req)
     struct store_result denial;
 
     /*
-     * Do not make storaged scan for a user who lacks the permission. The read cannot be denied yet,
-     * though, because an entry that is not applied yet might grant the permission.
+     * If the user lacks the permission, ask storaged for no data, so that it does not scan in vain.
+     * Do not deny the read yet, because a log entry that is not applied yet might grant the
+     * permission.
      */
     req->is_barrier_only = read_is_barrier(req) || !access_permits_op(store, req, &denial);
     if (op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range))) {
@@ -149,13 +153,16 @@ void remote_fail_busy(struct store *store, uint64_t request)
     }
 }
 
-/* Returns true if op can fail because a revision is compacted or in the future. */
+/*
+ * Returns true if `op` might read at a specific revision. Such an operation fails if that revision
+ * is compacted or in the future.
+ */
 static bool may_name_revision(const struct ms_op *op)
 {
     return op->kind != MS_OP_RANGE || op->get.revision != 0;
 }
 
-/* Denies the read and returns true, unless the user may see its result. */
+/* Checks that the user may see the read's result. If not, fails the read and returns true. */
 static bool deny(struct store *store, struct store_read_request *req)
 {
     struct store_result denial;
@@ -167,7 +174,10 @@ static bool deny(struct store *store, struct store_read_request *req)
     return true;
 }
 
-/* Continues a read that has only waited for its index so far. */
+/*
+ * Continues a read that was waiting for the store to apply its read index, and that has not read
+ * anything yet.
+ */
 static void on_barrier_passed(struct store *store, struct store_read_request *req)
 {
     if (read_is_barrier(req)) {

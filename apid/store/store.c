@@ -94,7 +94,7 @@ int store_create(const struct store_options *options, struct store **out, struct
         inflight_init(&store->remote, STORE_CALLS_MAX) != MS_OK) {
         store_destroy(store);
         return ms_err_set(err, MS_ENOMEM, 0,
-                          "out of memory while creating the store's call tables");
+                          "out of memory while creating the tables of pending requests");
     }
     *out = store;
     return MS_OK;
@@ -148,8 +148,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
         out->applied = meta.applied;
     } else {
         /*
-         * only storaged can open RocksDB, so use the applied index that storaged writes to the
-         * shared metrics page
+         * With RocksDB, apid cannot read the applied index from the engine, because only storaged
+         * can open the database. Use the value that storaged writes to the shared metrics page.
          */
         out->is_open = store->barrier.store_open;
         out->applied = ms_metrics_peek(ms_metrics_page_of(options->metrics), MS_ROLE_STORAGED, 0,

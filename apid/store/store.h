@@ -53,7 +53,7 @@ enum store_status {
     /* Each of the following statuses means that the store call had no effect. */
     STORE_BUSY, /* too many store calls are pending */
     STORE_TOO_LARGE,
-    /* the command is valid only in a later cluster version than the current one */
+    /* the cluster version is too low for this command */
     STORE_CLUSTER_VERSION,
     STORE_NO_LEADER,
     STORE_REMOVED, /* this node has been removed from the cluster */
@@ -147,7 +147,7 @@ void store_propose(struct store *store, struct store_proposal *proposal);
 
 /* ---- reads ------------------------------------------------------------------------------------*/
 
-/* A request for one page of events in a key range. */
+/* A request to read one page of historical events for a key range. */
 struct store_history {
     /* the events to read; the filter callback, if any, receives the store call's `ctx` */
     struct ms_events_request request;
@@ -178,8 +178,9 @@ struct store_read_request {
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
     /*
-     * The user whose permissions apply to `op` and `leases`. A history read is shared by many
-     * users, so its caller must authorize each of them with store_authorize_range().
+     * The user whose permissions apply to `op` and `leases`. This field does not apply to
+     * `history`, because one history read serves many users. The caller must authorize each of
+     * those users with store_authorize_range().
      */
     uint32_t user;
     /*
@@ -193,7 +194,8 @@ struct store_read_request {
     /* if true, the result of a single-key lookup includes the store revision */
     bool wants_revision;
     /* The remaining fields are private to the store. */
-    bool is_barrier_only; /* true if the message to storaged requests no data */
+    /* true if this read asks storaged for no data, and only waits for log entries to be applied */
+    bool is_barrier_only;
     struct barrier_read gate;
     struct inflight_op inflight;
     struct store_steps *steps;
@@ -255,8 +257,9 @@ bool store_requires_credentials(const struct store *store);
 const struct ms_auth *store_auth(const struct store *store);
 
 /*
- * Returns true if store_auth() permits the request. Otherwise sets *denial to the result with which
- * the request must fail. Proposals and reads need no such call, because the store authorizes them.
+ * Returns true if the users and roles in store_auth() permit the request. Otherwise sets *denial to
+ * the result with which the request must fail. Callers need not use this function for proposals and
+ * reads, because the store authorizes those itself.
  */
 bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_request *request,
                      struct store_result *denial);
@@ -268,8 +271,8 @@ bool store_authorize_range(struct store *store, uint32_t user, const struct ms_k
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
- * A membership change. It is never resent, even if raftd dies, because the leader might already
- * have received it. A duplicate could undo a later membership change.
+ * A request to change the membership. It is never resent, even if raftd dies. The leader might
+ * already have received the request, and a duplicate could undo a later membership change.
  */
 struct store_member_change {
     struct store_call call;
@@ -434,11 +437,11 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 void store_check_outage(struct store *store, struct ms_instant now);
 
 /*
- * Returns the reason why this member cannot serve current data, or MS_OUTAGE_NONE.
+ * Returns the reason why this member cannot serve current data (an outage), or MS_OUTAGE_NONE.
  *
- * During an outage, the API front ends must end or reject the streams that need current data. The
- * store itself fails calls only if storaged has stopped applying entries. Proposals, reads and
- * backups then fail with STORE_HALTED.
+ * During any outage, the API front ends must end or reject the streams that need current data. The
+ * store itself fails calls in only one kind of outage: when storaged has stopped applying entries.
+ * Proposals, reads and backups then fail with STORE_HALTED.
  */
 enum ms_outage store_outage(const struct store *store);
 

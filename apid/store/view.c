@@ -41,8 +41,8 @@ void view_close(struct view *view)
     }
     ms_result_writer_fini(&view->result);
     /*
-     * Clear the cache of key counts. If the store is repaired, a range can hold a different number
-     * of keys at the same revision.
+     * Clear the cache of key counts, because the store might be repaired before it is opened again.
+     * After a repair, a range can hold a different number of keys at the same revision.
      */
     memset(&view->scheduler.counts, 0, sizeof(view->scheduler.counts));
 }
@@ -127,7 +127,10 @@ static int read_op(struct view *view, const struct store_read_request *req, size
 
 /* ---- transactions ---- */
 
-/* Returns VIEW_AUTH_IS_NEWER if the open transaction sees newer users and roles than apid has. */
+/*
+ * Returns VIEW_AUTH_IS_NEWER if apid's copy of the users and roles is older than the version in the
+ * open read transaction.
+ */
 static int check_auth_index(struct view *view)
 {
     static const uint8_t header_name[MS_AUTH_RECORD_NAME_BYTES] = {MS_AUTH_RECORD_TAG};

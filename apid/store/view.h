@@ -18,19 +18,26 @@
 #include "common/kv/result.h"
 #include "common/types.h"
 
-/* Status of a read that found newer users and roles in the engine than apid has received. */
+/*
+ * Status that a read returns if apid's copy of the users and roles is older than the copy in the
+ * storage engine.
+ */
 #define VIEW_AUTH_IS_NEWER MS_EINTR
 
 struct view {
     struct ms_memdb *db; /* NULL while the view is closed */
     struct ms_memdb_read *read;
     /*
-     * identifies the open engine file; storaged sends a new epoch in STORE_OPENED whenever it
-     * replaces the file
+     * number that identifies the open engine file; whenever storaged replaces the file, it sends a
+     * new number in STORE_OPENED
      */
     uint64_t epoch;
-    raft_index auth_index; /* log index of the auth state that apid has received */
-    /* the last engine commit whose auth state was found to be no newer than apid's copy, or 0 */
+    /* log index of the latest version of the users and roles that apid has received */
+    raft_index auth_index;
+    /*
+     * the last engine commit that was verified to contain no newer users or roles than apid has
+     * received, or 0
+     */
     uint64_t auth_checked_commit;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
     struct ms_read_scheduler scheduler;
@@ -54,8 +61,8 @@ void view_close(struct view *view);
 bool view_is_open(const struct view *view);
 
 /*
- * Returns true if the memory engine file that this view has open has not been removed or replaced.
- * A restarted storaged will then reuse the file.
+ * Returns true if the view's open file is still the memory engine's current file, that is, it has
+ * not been removed or replaced. A restarted storaged will then reuse the file.
  */
 bool view_is_in_heap_index(const struct view *view);
 
@@ -72,13 +79,13 @@ int view_meta(struct view *view, struct ms_store_meta *out);
 int view_check_auth(struct view *view);
 
 /*
- * Performs a read and adds the number of bytes scanned to *read_bytes. The done callback runs
- * exactly once if this function returns MS_OK, and does not run otherwise.
+ * Performs a read and adds the number of bytes scanned to *read_bytes. If this function returns
+ * MS_OK, the done callback runs exactly once. Otherwise the callback does not run.
  *
  * Returns MS_EAGAIN if the read is too large and must be queued in the read scheduler. Returns
- * VIEW_AUTH_IS_NEWER if the read must wait for an AUTH_STATE message. Other errors
- * are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT. After MS_ECORRUPT, the file must not be
- * used again.
+ * VIEW_AUTH_IS_NEWER if the engine has newer users and roles than apid, so that the read must wait
+ * for an AUTH_STATE message. Other errors are MS_EUNAVAILABLE, MS_EBUSY, MS_ENOMEM and MS_ECORRUPT.
+ * After MS_ECORRUPT, the memory engine's file must not be used again.
  */
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes);
 

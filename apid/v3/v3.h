@@ -25,9 +25,9 @@ void v3_init(struct v3 *v3);
 void v3_fini(struct v3 *v3);
 
 /*
- * Returns true if a graceful shutdown should wait for key deletions. These are the keys of Lock and
- * Campaign calls that have ended. Always returns false while this member cannot serve requests (an
- * outage), because the deletions cannot succeed then.
+ * Returns true if a graceful shutdown should wait for the keys of ended Lock and Campaign calls to
+ * be deleted. Always returns false while this member cannot serve requests (an outage), because the
+ * deletions cannot succeed then.
  */
 bool v3_is_withdrawing(const struct v3 *v3);
 

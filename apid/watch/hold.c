@@ -1,7 +1,7 @@
 /*
  * Computes the oldest revision that the watches need, so that automatic compaction keeps it. A
- * watch whose next event is at revision N needs revision N - 1. The event's previous values come
- * from that revision.
+ * watch whose next event is at revision N needs revision N - 1, because that revision holds the
+ * previous values of the changed keys.
  */
 #include "apid/watch/private.h"
 
@@ -22,8 +22,8 @@ void hold_on_unsynced(struct watch *watch)
 }
 
 /*
- * Returns true if the client is still reading the stream. That is assumed if, within the last
- * HOLD_STALL_MS, the amount of unsent data was zero or has changed.
+ * Returns true if the client seems to be still reading the stream. That is the case if the amount
+ * of unsent data has changed or has been zero within the last HOLD_STALL_MS.
  */
 static bool is_making_progress(struct watch_stream *stream, struct ms_instant now)
 {

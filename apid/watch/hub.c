@@ -138,9 +138,9 @@ static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
         return;
     }
     /*
-     * If the event cannot be queued, or lacks the previous value that the watch requested, make the
-     * watch read the event from history. If the previous value has been compacted, the history read
-     * reports that to the watch.
+     * Make the watch read this event from history in two cases: the event cannot be queued, or it
+     * lacks the previous value that the watch requested. If that previous value has been compacted,
+     * the watch learns this from the history read.
      */
     if (watch_lacks_prev(watch, dispatch->event) || !can_queue_event(watch, dispatch->event)) {
         mark_unsynced(watch, revision);
@@ -158,8 +158,8 @@ static bool dispatch_to_range(void *ctx, struct interval_tree_node *node)
 }
 
 /*
- * Marks all watch messages that are being built as ready to send. Called once all events of their
- * revision have been dispatched.
+ * Finishes the watch messages that are being built for the current revision, and marks them as
+ * ready to send. Called once all events of that revision have been dispatched.
  */
 static void close_revision(struct watch_hub *hub)
 {
@@ -366,8 +366,8 @@ static bool is_needed(const struct watch_hub *hub)
 }
 
 /*
- * Stops reading events when there are no watch streams, so that writes to the store do not wake
- * apid.
+ * Stops reading events from the store. Called when no watch streams remain, so that writes to the
+ * store no longer wake apid.
  */
 static void go_idle(struct watch_hub *hub)
 {
@@ -452,7 +452,7 @@ int watch_create(const struct watch_options *options, struct watch_hub **out, st
     struct watch_hub *hub = calloc(1, sizeof(*hub));
 
     if (hub == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the watch hub");
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for the registry of watches");
     }
     hub->options = *options;
     hub->unsynced_hold = UINT64_MAX;

@@ -35,7 +35,10 @@ static bool ends_later(const struct ms_key_range *a, const struct ms_key_range *
     return ms_key_compare(a->end, a->end_bytes, b->end, b->end_bytes) > 0;
 }
 
-/* Recomputes node->furthest from the node's children. */
+/*
+ * Recomputes node->furthest, the node in this subtree whose range ends last, from the node's
+ * children.
+ */
 static void update(struct interval_tree_node *node)
 {
     const struct interval_tree_node *const children[] = {node->left, node->right};

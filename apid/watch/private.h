@@ -36,9 +36,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * Limit on the size of one watch message. If the new events of one revision exceed this limit, they
- * are not dispatched to the watch directly, and the watch reads them from history. When a large
- * message is split into fragments, each fragment also has about this size.
+ * Limit on the size of one watch message. New events are normally dispatched directly to a watch.
+ * If the events of one revision exceed this limit, the watch reads them from history instead. The
+ * fragments of a large message also have about this size.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
@@ -107,7 +107,11 @@ struct watch {
     union {
         /* For a synced watch, the message being built for the current revision, or NULL. */
         struct message *open;
-        struct unsynced *unsynced; /* For an unsynced watch, the state of its replay of history. */
+        /*
+         * For a watch that is still catching up (an unsynced watch), its progress in reading the
+         * history.
+         */
+        struct unsynced *unsynced;
     };
     uint64_t from; /* First revision that the watch still needs. */
     int64_t id;
@@ -144,7 +148,10 @@ struct reader {
     struct store_read_request read_request;
     bool is_reading;
     struct message *message; /* The events read so far, or NULL. */
-    /* Number of events at the start of `message` whose revisions have been read completely. */
+    /*
+     * Number of events at the start of `message` that belong to complete revisions. A revision is
+     * complete once all of its events have been read.
+     */
     size_t complete_count;
     /* Revision of the last event that was read. More events of that revision might follow. */
     uint64_t last_revision;
@@ -171,13 +178,13 @@ struct watch_hub {
     struct ms_history_pos next; /* History position of the next event to dispatch. */
     uint64_t oldest;            /* Oldest revision that has not been compacted. */
     /*
-     * Used to measure the delay of watch events. It is the time at which storaged wrote the newest
-     * queued event to the storage engine, or 0 if no events are queued.
+     * Time at which storaged wrote the newest queued event to the storage engine, or 0 if no events
+     * are queued. Used to measure the delay of watch events.
      */
     struct ms_instant commit_at;
     /*
-     * The store's applied index when new events were last read. The next read waits until a later
-     * entry is applied. If this field is 0, the next read does not wait.
+     * The store's applied index at the last read of new events. The next read waits until an entry
+     * after this index is applied. 0 means that the next read does not wait.
      */
     raft_index applied;
     /* Revision whose events are being collected in the unfinished messages of the `open` queue. */
@@ -192,11 +199,14 @@ struct watch_hub {
      * one reader at a time is allowed to do so.
      */
     struct reader *large_reader;
-    struct ms_queue unsynced;   /* Unsynced watches that are waiting for a free history reader. */
+    /*
+     * Watches that must catch up from history and are waiting for a history reader to become free.
+     */
+    struct ms_queue unsynced;
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /*
-     * Lower bound on the revisions that the watches that are still catching up (unsynced watches)
-     * need. UINT64_MAX if they need none.
+     * The lagging (unsynced) watches need no revision older than this one. UINT64_MAX if they need
+     * no revision at all.
      */
     uint64_t unsynced_hold;
     struct ms_instant hold_scan_at; /* Next time at which unsynced_hold is recomputed. */
@@ -209,11 +219,17 @@ struct watch_hub {
     /* Streams whose client is waiting for a progress notification that it requested. */
     struct ms_queue progress_requests;
     struct ms_queue waiting; /* Streams waiting for their on_ready callback. */
-    /* All watches are permitted by the auth state with this index, unless must_authorize is set. */
+    /*
+     * Log index of the auth state (users and roles) against which all watches were last checked. If
+     * must_authorize is set, the watches need another check.
+     */
     raft_index auth_index;
     bool must_authorize;
     bool is_draining;
-    /* True if this member could not serve current data (an outage) when streams_end() last ran. */
+    /*
+     * True if this member was unable to serve current data at the time of the last streams_end()
+     * call.
+     */
     bool is_in_outage;
 
     /* The stream to which a message is being sent. Set to NULL if a callback closes that stream. */
@@ -303,7 +319,8 @@ bool unsynced_has_work(const struct watch_hub *hub);
 void hold_on_unsynced(struct watch *watch);
 
 /*
- * Tells the store the oldest revision that the watches need, so that automatic compaction keeps it.
+ * Reports the oldest revision that any watch still needs, so that automatic history compaction does
+ * not remove that revision.
  */
 void hold_update(struct watch_hub *hub, struct ms_instant now);
 

@@ -123,9 +123,9 @@ static uint64_t dispatched_revision(const struct watch_hub *hub)
  * Returns true if the watch's start revision is greater than the next revision that this member
  * will send to watches.
  *
- * Such a watch must get no progress notifications. A notification would report a revision before
- * the watch's start, and a client that reconnects would resume from that revision. The client could
- * then receive events again that it has already received from another member.
+ * Such a watch must get no progress notifications, because they could cause duplicate events. A
+ * notification would report a revision before the watch's start. After reconnecting, the client
+ * would resume from that revision, and could get events that another member has already sent it.
  */
 static bool is_ahead(const struct watch *watch)
 {
@@ -228,7 +228,10 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
 
 /* ---- permissions ---- */
 
-/* The on_denied callback may close the stream, which sets hub->sending to NULL. */
+/*
+ * Cancels the stream's watches that its user may no longer read, and calls on_denied for each. That
+ * callback may close the stream. Closing sets hub->sending to NULL, which ends the loop.
+ */
 static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
 {
     struct ms_queue_node *node = ms_queue_first(&stream->watches);
@@ -241,7 +244,11 @@ static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
 
         node = ms_queue_next(&stream->watches, node);
         if (!store_authorize_range(hub->options.store, stream->user, &range, &denial)) {
-            denial.body_bytes = 0; /* The denied key points into the watch, which is freed next. */
+            /*
+             * Omit the denied key from the error. That key is stored in the watch, which is freed
+             * next.
+             */
+            denial.body_bytes = 0;
             (void)watch_cancel(stream, id);
             stream->calls->on_denied(stream->ctx, id, &denial);
         }
@@ -274,8 +281,8 @@ void streams_authorize(struct watch_hub *hub)
 /* ---- ending streams ---- */
 
 /*
- * Iterating over the streams here is safe, because each on_end callback removes only its own stream
- * from the queue.
+ * The on_end callbacks modify the queue of streams while this function iterates over it. This is
+ * safe, because each callback removes only its own stream.
  */
 void streams_end(struct watch_hub *hub)
 {

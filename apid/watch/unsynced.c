@@ -114,8 +114,8 @@ void watch_stream_drained(struct watch_stream *stream)
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /*
- * Queues the first `count` events of a history reader for sending, and discards the reader's other
- * events.
+ * Takes the events that a history reader has collected, and queues the first `count` of them for
+ * sending. Discards the rest.
  */
 static void queue_events(struct reader *reader, size_t count, uint64_t revision)
 {
@@ -151,8 +151,8 @@ static int collect_event(void *ctx, const struct ms_event *event)
 }
 
 /*
- * Marks the watch that this history reader serves as synced (up to date). The watch then receives
- * new events directly, starting at revision `from`.
+ * Marks the watch of this history reader as synced, which means that the watch has caught up. The
+ * watch then receives new events directly, starting at revision `from`.
  */
 static void mark_synced(struct reader *reader, uint64_t from)
 {
@@ -214,8 +214,8 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
         return;
     }
     /*
-     * This call cannot fail. `rest` is still empty, and a message needs no allocation for its first
-     * event.
+     * This call cannot fail, because the message `rest` is still empty and adding the first event
+     * to a message allocates no memory.
      */
     (void)message_add(rest, part->events[part->count - 1]);
     part->flags |= WATCH_FRAGMENTS;
@@ -226,9 +226,10 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history that is not the last page. If all events of at least one revision have
- * been read, queues the complete revisions for sending. A partly read revision after them is read
- * again later. If no revision is complete yet, reading continues with the next page.
+ * Handles a page of history when more pages follow. A revision is complete once all its events have
+ * been read. If any revision is complete, queues the complete revisions for sending, and leaves a
+ * partly read revision to be read again later. If none is complete, reading continues with the next
+ * page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -273,9 +274,9 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * Report a compaction if the watch requested a previous value that has been compacted. The
-     * event itself can still be readable, because compaction keeps the events at the compact
-     * revision but not their previous values.
+     * If the watch needs an event's previous value and that value has been compacted, report a
+     * compaction to the watch. This can happen even if the event itself is readable. Compaction
+     * keeps the events at the compact revision, but not their previous values.
      */
     if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
         on_compacted(reader, page->compact_revision + 1);
@@ -378,8 +379,8 @@ static bool acquire_watch(struct reader *reader)
             return assign_reader(reader, unsynced);
         }
         /*
-         * Pause the watch, because its stream has reached the limit on unsent data. This happened
-         * while the watch was waiting for its turn to read past events.
+         * Pause the watch. While it was waiting for its turn to read past events, its stream
+         * reached the limit on unsent data.
          */
         enqueue(unsynced);
     }

@@ -111,8 +111,9 @@ struct watch_stream {
     void *ctx;
     enum watch_interval_kind interval;
     /*
-     * If true, the hub ends the stream when this member can no longer serve current data. The etcd
-     * v3 API leaves this flag false, because it ends such streams itself.
+     * If true, the watch hub ends the stream when this member can no longer serve current data. The
+     * etcd v3 API leaves this flag false, because that API has its own code to end streams in this
+     * situation.
      */
     bool ends_in_outage;
     uint32_t user; /* The user whose permissions apply to the watches of the stream. */
@@ -122,7 +123,10 @@ struct watch_stream {
     /* Next time at which the stream's watches may need a progress notification. */
     struct ms_instant progress_due;
     struct ms_queue watches; /* All watches of the stream. */
-    /* Unsynced watches that are paused until the client reads its backlog. */
+    /*
+     * Unsynced watches (those still catching up on past events) that are paused until the client
+     * reads the data already queued for it.
+     */
     struct ms_queue parked;
     struct ms_queue_node waiting; /* Links the stream into hub->waiting; see watch_wait(). */
     struct ms_queue_node progress_request; /* Links the stream into hub->progress_requests. */
@@ -159,8 +163,8 @@ void watch_stream_drained(struct watch_stream *stream);
 
 /*
  * Requests a progress notification for the whole stream. on_progress is called with WATCH_ALL once
- * all of the stream's watches have caught up. No notification is sent if one of the watches starts
- * after the next revision to be dispatched.
+ * all of the stream's watches have caught up. No notification is sent if a watch starts in the
+ * future, meaning later than the next revision to be dispatched.
  */
 void watch_stream_request_progress(struct watch_stream *stream);
 
@@ -197,8 +201,9 @@ bool watch_is_ready(const struct watch_hub *hub);
 void watch_wait(struct watch_stream *stream);
 
 /*
- * Adds a watch to the stream and stores its id in *id. The hub must be ready. If the stream's user
- * may not read the keys, the watch receives no events, and the next watch_send() calls on_denied.
+ * Adds a watch to the stream and stores its id in *id. watch_is_ready() must be true. If the
+ * stream's user may not read the keys, the watch receives no events, and the next watch_send()
+ * calls on_denied.
  *
  *   MS_EEXIST   The stream already has a watch with the requested id.
  *   MS_EINVAL   The key range is empty, or a key is too long.
@@ -230,8 +235,9 @@ struct watch_options {
     size_t
         bytes_max; /* Memory limit for all watches. A watch on a short key uses about 200 bytes. */
     /*
-     * Size limit of a message that is built from history. If the events of one revision exceed this
-     * limit, they are sent in fragments, even if the client did not request fragments.
+     * Size limit of one message to a watch that is catching up from history. If the events of one
+     * revision exceed this limit, they are sent in fragments, even if the client did not request
+     * fragments.
      */
     size_t catch_up_bytes_max;
     /*

@@ -1,7 +1,7 @@
 /*
  * The permissions of all roles of a user are merged into sorted, disjoint intervals: one list for
- * reading and one for writing. A range is then permitted if a single interval contains it, even if
- * several roles contribute to that interval.
+ * reading and one for writing. Access to a key range is permitted if one merged interval contains
+ * the whole range. The range can thus span permissions from several roles.
  */
 #include "common/auth/decide.h"
 
@@ -38,7 +38,10 @@ static struct interval interval_of(const struct ms_auth_change *permission)
     struct interval interval = {.start = permission->argument, .end = permission->range_end};
 
     if (ms_key_range_is_single(&range)) {
-        /* The next possible key is this key plus a zero byte, which the row stores after it. */
+        /*
+         * End the interval at the next possible key, which is this key plus a zero byte. The stored
+         * permission already has a zero byte after the key, so adding 1 to the length is enough.
+         */
         interval.end = (struct ms_auth_bytes){range.key, range.key_bytes + 1};
     } else if (ms_key_range_is_open(&range)) {
         interval.end.len_bytes = 0;
@@ -46,7 +49,10 @@ static struct interval interval_of(const struct ms_auth_change *permission)
     return interval;
 }
 
-/* Returns true if the interval extends at least to `end`, which is empty for no end. */
+/*
+ * Returns true if the interval extends at least to `end`. An empty `end` stands for the end of the
+ * key space.
+ */
 static bool reaches(const struct interval *interval, struct ms_auth_bytes end)
 {
     return interval->end.len_bytes == 0 ||
@@ -97,7 +103,10 @@ static void add_permissions(struct ms_auth_grants *grants, struct ms_auth_rows p
     }
 }
 
-/* Sets user->grants. Returns MS_ENOMEM on failure. */
+/*
+ * Collects the permissions of all of the user's roles and caches them in user->grants. Returns
+ * MS_ENOMEM on failure.
+ */
 static int cache_grants(struct ms_auth *auth, struct ms_auth_row *user)
 {
     const struct ms_auth_rows roles = ms_auth_named(auth, MS_AUTH_GRANT_ROLE, user->value.name);
@@ -237,7 +246,10 @@ static int check_command(struct check *check, const struct ms_command *command)
     switch (command->kind) {
     case MS_COMMAND_PUT:
     case MS_COMMAND_DELETE:
-        /* The outcome of a condition reveals something about the key, as a compare does. */
+        /*
+         * A conditional write also needs read permission, because its outcome reveals something
+         * about the key, just as a compare does.
+         */
         return check_range(check, &key,
                            command->condition != MS_CONDITION_NONE ? MS_AUTH_READ_WRITE
                                                                    : MS_AUTH_WRITE);

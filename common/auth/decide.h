@@ -14,8 +14,12 @@
 enum ms_auth_need {
     MS_NEED_ROOT = 0,
     MS_NEED_ANY_USER,
-    MS_NEED_OP,       /* the permissions for every branch of `op` */
-    MS_NEED_COMMAND,  /* the permissions for `command`, whose operation, if any, is `op` */
+    MS_NEED_OP, /* the permissions for `op`, including both branches of each transaction */
+    /*
+     * the permissions that `command` requires; if the command contains an operation, `op` is that
+     * operation
+     */
+    MS_NEED_COMMAND,
     MS_NEED_OWN_USER, /* being the user `name` */
     MS_NEED_OWN_ROLE, /* having the role `name` */
 };
@@ -26,9 +30,9 @@ struct ms_auth_request {
     const struct ms_op *op;
     struct ms_auth_bytes name;
     /*
-     * Called for each lease that the request renews, revokes or attaches a key to. Returns MS_OK if
-     * the user may write all keys of the lease, MS_EPERM if not, or another error. If the callback
-     * is NULL, such requests are denied.
+     * Called for each lease that the request renews or revokes, or to which it attaches a key.
+     * Returns MS_OK if the user may write all keys of the lease, MS_EPERM if not, or another error.
+     * If this callback is NULL, any request that needs it is denied.
      */
     int (*check_lease)(void *ctx, uint64_t lease);
     void *ctx;
@@ -51,9 +55,9 @@ struct ms_auth_decision {
  * Decides whether `user` may perform the request. `user` is the ID of a user's row,
  * MS_USER_ANONYMOUS or MS_USER_SYSTEM. Everything is permitted while authentication is disabled.
  *
- * out->key points into the request. `auth` is modified only to cache the user's permissions, so the
- * decision is deterministic. Returns MS_ENOMEM, or an error of check_lease, if there is no
- * decision.
+ * out->key points into the request. The function modifies `auth`, but only to cache the user's
+ * permissions, which does not affect any decision. If no decision can be made, returns MS_ENOMEM or
+ * the error from the check_lease callback.
  */
 int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_request *request,
                    struct ms_auth_decision *out);

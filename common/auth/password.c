@@ -15,7 +15,8 @@
 
 #define BCRYPT_HASH_BYTES 60
 #define BCRYPT_COST_MIN   4
-#define BCRYPT_COST_MAX   14 /* about one second; etcd's default is 10 */
+/* one hash takes about a second at this cost; etcd's default cost is 10 */
+#define BCRYPT_COST_MAX 14
 
 _Static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
 

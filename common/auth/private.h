@@ -6,7 +6,10 @@
 
 #include "common/auth/state.h"
 
-/* Returns the row with the same action, name, argument and range end as `value`, or NULL. */
+/*
+ * Searches the table of users, roles and permissions (state.h). Returns the row with the same
+ * action, name, argument and range end as `value`, or NULL.
+ */
 struct ms_auth_row *ms_auth_find_exact(const struct ms_auth *auth,
                                        const struct ms_auth_change *value);
 

@@ -29,7 +29,7 @@ void ms_auth_fini(struct ms_auth *auth)
 
 /* ---- lookups ---- */
 
-/* The number of leading fields that a comparison of two rows considers. */
+/* How many leading fields are compared when two rows of the auth state table are compared. */
 enum depth {
     BY_ACTION,
     BY_NAME,
@@ -43,7 +43,10 @@ static int compare(const struct ms_auth_change *a, const struct ms_auth_change *
     if (order == 0 && depth >= BY_NAME) {
         order = ms_auth_bytes_compare(a->name, b->name);
     }
-    /* The argument of a user is its password hash, which does not distinguish two users. */
+    /*
+     * Do not compare the `argument` field of user rows. That field holds the password hash, which
+     * is not part of a user's identity.
+     */
     if (order == 0 && depth == BY_ALL && a->action != MS_AUTH_ADD_USER) {
         order = ms_auth_bytes_compare(a->argument, b->argument);
         order = order != 0 ? order : ms_auth_bytes_compare(a->range_end, b->range_end);
@@ -128,7 +131,7 @@ bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
 
 /* ---- rows ---- */
 
-/* Adds a copy of `value` to the table at the array index `at`. Returns NULL without memory. */
+/* Adds a copy of `value` to the table at the array index `at`. Returns NULL if out of memory. */
 static struct ms_auth_row *add_row(struct ms_auth *auth, uint32_t id,
                                    const struct ms_auth_change *value, size_t at)
 {

@@ -48,10 +48,15 @@
 struct ms_auth_grants;
 
 struct ms_auth_row {
-    struct ms_id_node node; /* node.id is the row's ID, which is below MS_USER_SYSTEM */
-    /* The row's content. A zero byte follows the argument, so a password hash is a C string. */
+    /* node.id is the row's ID; it is always less than the reserved user ID MS_USER_SYSTEM */
+    struct ms_id_node node;
+    /*
+     * The row's content. value.argument is followed by a zero byte, so an argument that is a
+     * password hash can be used as a C string.
+     */
     struct ms_auth_change value;
-    struct ms_auth_grants *grants; /* for a user, the cache of ms_auth_decide(), or NULL */
+    /* if the row is a user, the user's permissions as cached by ms_auth_decide(); may be NULL */
+    struct ms_auth_grants *grants;
     size_t encoded_bytes;
     uint8_t encoded[];
 };
@@ -84,10 +89,16 @@ void ms_auth_fini(struct ms_auth *auth);
 
 /* ---- lookups ---- */
 
-/* Returns all rows that `action` has created, sorted by name. */
+/*
+ * Returns all rows of one kind, sorted by name. `action` selects the kind. For example,
+ * MS_AUTH_ADD_USER selects all users.
+ */
 struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action action);
 
-/* Returns the rows that `action` has created for one user or role, sorted by argument. */
+/*
+ * Returns the rows that belong to the user or role `name` and were created by an `action` change,
+ * such as MS_AUTH_GRANT_ROLE. The rows are sorted by the change's argument.
+ */
 struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
                                   struct ms_auth_bytes name);
 
@@ -95,7 +106,10 @@ struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_actio
 struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action action,
                                  struct ms_auth_bytes name);
 
-/* Returns the row with this ID if `action` created it, and NULL otherwise. */
+/*
+ * Returns the row with this ID, provided that an `action` change (such as MS_AUTH_ADD_USER) created
+ * the row. Returns NULL otherwise.
+ */
 struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_action action,
                                     uint32_t id);
 
@@ -105,7 +119,10 @@ bool ms_auth_has_role(const struct ms_auth *auth, struct ms_auth_bytes user,
 
 /* ---- changes (update.c) ---- */
 
-/* Receives the records that a change writes and removes. An error aborts the change. */
+/*
+ * Callbacks through which a change to the users or roles writes and removes storage records. If a
+ * callback returns an error, the change is aborted.
+ */
 struct ms_auth_records {
     int (*put)(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes);
     int (*remove)(void *ctx, uint32_t id);
@@ -116,9 +133,10 @@ struct ms_auth_records {
 size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change);
 
 /*
- * Applies a change that has passed ms_auth_change_check(), as the log entry at `index`. The rules
- * are etcd's. Sets *code to the outcome; a rejected change has no effect. Returns MS_ENOMEM or the
- * error of a callback, after which the state is only good for ms_auth_fini().
+ * Applies the change in the log entry at `index`, following etcd's rules. The change must have
+ * passed ms_auth_change_check(). Sets *code to the outcome; a rejected change has no effect. On
+ * failure, returns MS_ENOMEM or the error of a callback. After a failure, the only valid call on
+ * `auth` is ms_auth_fini().
  */
 int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raft_index index,
                   const struct ms_auth_records *records, enum ms_result_code *code);
@@ -139,8 +157,8 @@ int ms_auth_load_finish(struct ms_auth *auth);
 raft_index ms_auth_header_index(const uint8_t *value, size_t value_bytes);
 
 /*
- * Encodes the whole state, as a sequence of records. Each is preceded by its ID and its length, as
- * little-endian numbers of 4 bytes. The caller frees *out. Returns MS_ENOMEM on failure.
+ * Encodes the whole auth state as a sequence of records. Each record is preceded by its ID and its
+ * length, both 4-byte little-endian numbers. The caller frees *out. Returns MS_ENOMEM on failure.
  */
 int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes);
 

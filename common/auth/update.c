@@ -1,6 +1,6 @@
 /*
- * Applies a change to the auth state. Every change is checked, then removes the rows that it makes
- * obsolete, and finally adds at most one row.
+ * Applies a change to the auth state in three steps: validates the change, removes the rows that
+ * the change makes obsolete, and adds at most one new row.
  */
 #include "common/auth/private.h"
 
@@ -9,7 +9,11 @@ static bool is_equal(struct ms_auth_bytes a, struct ms_auth_bytes b)
     return ms_auth_bytes_compare(a, b) == 0;
 }
 
-/* Returns the row that the change adds or removes, with the action that creates such a row. */
+/*
+ * Returns the row of the auth state (state.h) that the change adds or removes. The result is a copy
+ * of the change with the action that creates the row. For example, MS_AUTH_DELETE_USER becomes
+ * MS_AUTH_ADD_USER.
+ */
 static struct ms_auth_change row_of(const struct ms_auth_change *change)
 {
     static const enum ms_auth_action creators[MS_AUTH_ACTION_MAX + 1] = {
@@ -69,7 +73,7 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
     case MS_AUTH_CHANGE_PASSWORD:
         return unless(has_user, MS_RESULT_USER_NOT_FOUND);
     case MS_AUTH_GRANT_ROLE:
-        /* As in etcd, the root role can be granted without having been added. */
+        /* As in etcd, the root role can be granted even if it was never created. */
         return !has_user
                    ? MS_RESULT_USER_NOT_FOUND
                    : unless(is_equal(change->argument, MS_AUTH_ROOT) ||
@@ -92,8 +96,9 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
 }
 
 /*
- * Returns true if the row that the change adds fits. Logins and password changes must work in a
- * full state, so they are exempt from the size limit. Both can exceed it by a bounded amount only.
+ * Returns true if the authentication state has space for the row that `change` adds. Logins and
+ * password changes must work even when that state is full, so they are exempt from its size limit.
+ * They can exceed the limit only by a bounded amount.
  */
 static bool has_space(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
@@ -116,7 +121,10 @@ static bool is_redundant(const struct ms_auth_change *change, bool exists)
 
 /* ---- removing rows ---- */
 
-/* Returns the row that the change itself removes or replaces, or NULL. */
+/*
+ * Returns the existing row that this change directly removes or replaces, or NULL if there is none.
+ * Adding a token key replaces the oldest token key if the limit on such keys is reached.
+ */
 static const struct ms_auth_row *find_replaced(const struct ms_auth *auth,
                                                const struct ms_auth_change *change)
 {
@@ -135,7 +143,10 @@ static const struct ms_auth_row *find_replaced(const struct ms_auth *auth,
     return oldest;
 }
 
-/* Returns true if `row` belongs to what the change removes, such as a permission of a role. */
+/*
+ * Returns true if the change also removes `row`, because the row depends on what is being removed.
+ * For example, deleting a role also removes the role's permissions.
+ */
 static bool is_dependent(const struct ms_auth_change *change, const struct ms_auth_change *row)
 {
     if (change->action == MS_AUTH_DELETE_USER) {
@@ -151,7 +162,11 @@ static bool is_dependent(const struct ms_auth_change *change, const struct ms_au
 
 size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
-    size_t count = 3; /* the header, a replaced row and a new row */
+    /*
+     * a change can affect three stored records: the auth state's header, a replaced row and a new
+     * row
+     */
+    size_t count = 3;
 
     for (size_t i = 0; i < auth->count; i++) {
         count += is_dependent(change, &auth->rows[i]->value);

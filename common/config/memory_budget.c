@@ -19,8 +19,8 @@
 #define ENGINE_RESERVE_BYTES (16 * MIB)
 
 /*
- * However low the memory limit is, the budgets for requests and responses allow this many requests
- * of the maximum size.
+ * The memory budgets for requests and responses are each large enough for this many maximum-size
+ * requests, however low the memory limit is.
  */
 #define LARGEST_REQUESTS_MIN 8
 
@@ -73,9 +73,9 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     }
     if (config->cgroup_limit_bytes != 0) {
         /*
-         * Budget twice file_bytes for the memory engine's files. In normal operation they stay
-         * within file_bytes, but they need extra space to install a snapshot or to keep old pages
-         * for readers.
+         * Budget twice file_bytes for the memory engine's files. In normal operation the files stay
+         * within file_bytes. The extra space is for installing a snapshot, or for keeping old pages
+         * that readers still use.
          */
         const uint64_t file_bytes = all / 3;
 

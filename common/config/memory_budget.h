@@ -2,8 +2,8 @@
  * Divides the memory limit of the node's cgroup among the storage engine, the caches and the
  * buffers. The total must stay within that limit, or the kernel kills a worker.
  *
- * Each component gets a fraction of the limit, capped at the amount that it would use without a
- * limit.
+ * Each component gets a fraction of the limit, but never more than it would use if the cgroup had
+ * no limit.
  */
 #ifndef METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H
 #define METASTORE_COMMON_CONFIG_MEMORY_BUDGET_H

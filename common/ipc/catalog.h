@@ -136,7 +136,10 @@ enum ms_reject_reason {
      * proposal is resent
      */
     MS_REJECTED_REMOVED = 5,
-    /* apid should resend the proposal after the next PROPOSALS_LOST message */
+    /*
+     * the rejection is temporary; apid should resend the proposal when it next receives
+     * PROPOSALS_LOST
+     */
     MS_REJECTED_RETRY_LATER = 6,
     MS_REJECTED_VERSION = 7, /* the command is not valid in the current cluster version */
 };
@@ -262,9 +265,9 @@ struct ms_log_durable {
  * raftd waits for the acknowledgment before it sends the entry to the state machine. If the state
  * machine is later rebuilt, every membership that it applied can thus be found in the Raft log.
  *
- * Only committed changes are recorded, so the commit index is at least the index of the newest
- * record. Every change is recorded before it is applied, even a change that has no effect. No
- * change after the newest record can therefore have been applied.
+ * The newest LOG_CONF record proves two things. First, the commit index is at least the record's
+ * index, because only committed changes are recorded. Second, no later change has been applied,
+ * because every change is recorded before it is applied, even a change that has no effect.
  *
  * A record is discarded if a later LOG_APPEND overwrites the entry at its index.
  */
@@ -325,8 +328,8 @@ struct ms_apply_state {
 /*
  * APPLY_ENTRIES: delivers committed, locally durable entries to the state machine, in order.
  * Entries at or below the applied index are skipped. A gap between indexes is a protocol violation.
- * raftd applies configuration changes to the Raft core itself, and sends the resulting membership
- * in APPLY_CONF.
+ * storaged does not compute the result of a configuration change. raftd applies the change to the
+ * Raft core, and sends the resulting membership in APPLY_CONF.
  */
 struct ms_apply_entries {
     raft_index first_index;
@@ -412,8 +415,8 @@ struct ms_log_compacted {
  */
 struct ms_internal_proposal {
     /*
-     * 1 if raftd must propose the command even if this member is a follower or its state has
-     * diverged. Used for the commands that compare the members' states.
+     * 1 if raftd must propose the command even if this member is a follower, or if this member's
+     * key-value state has diverged. Set for the commands that compare the members' state hashes.
      */
     uint32_t from_any_member;
     /*
@@ -425,9 +428,9 @@ struct ms_internal_proposal {
 
 /*
  * STATE_STATUS: tells raftd the outcome of the state checks, which compare hashes of the members'
- * states. The payload lists the ids of the members whose state has diverged. The message is sent on
- * every change, and is repeated while any field is nonzero. On a new link, all fields start as
- * zero.
+ * states. The payload lists the ids of the members whose state has diverged. storaged sends the
+ * message whenever its content changes, and repeats it as long as any field is nonzero. On a new
+ * link, all fields count as zero until the first message arrives.
  */
 struct ms_state_status {
     /*
@@ -444,8 +447,8 @@ struct ms_state_status {
  * SNAP_OPEN: opens the newest snapshot for sending to a follower. raftd chooses a session id for
  * each open snapshot, and can have several sessions at once.
  *
- * If no snapshot includes the entry at min_index, storaged first creates one. This is needed for a
- * new member, which cannot start from a snapshot taken before it was added.
+ * The snapshot must include the entry at min_index, because a new member cannot start from a
+ * snapshot taken before it was added. If there is no such snapshot, storaged first creates one.
  *
  * The response, SNAP_OPENED, describes the snapshot and has its membership as the payload. Its
  * status is MS_OK, MS_ENOENT (no suitable snapshot yet; retry later) or MS_EFULL (too many
@@ -562,10 +565,9 @@ struct ms_snap_abandon {
  * responds with APPLY_DONE (applied = index). Until then, storaged handles no other message on this
  * link.
  *
- * LOG_SNAPSHOT has already discarded the log up to `index`, so the installation must be completed.
- * If raftd or storaged dies before APPLY_DONE, storaged therefore completes it without a new
- * request. As a result, APPLY_STATE never reports an applied index that leaves a gap before the
- * first log entry.
+ * If raftd or storaged dies before APPLY_DONE, storaged completes the installation without a new
+ * request. It must do so, because LOG_SNAPSHOT has already discarded the log up to `index`. As a
+ * result, there is never a gap between the applied index in APPLY_STATE and the first log entry.
  */
 struct ms_apply_snapshot {
     raft_index index;
@@ -579,8 +581,8 @@ struct ms_apply_snapshot {
  * to apid, and is sent again whenever the storage engine's file is replaced.
  *
  * The payload is the path of the memory engine's directory. If there is no payload, apid must read
- * through STORE_GET and STORE_READ. If apid serves a read without a ReadIndex request, it must
- * first wait until the applied index reaches this message's read_floor field.
+ * through STORE_GET and STORE_READ. read_floor is the lowest applied index at which apid may serve
+ * a read that uses no ReadIndex request. Such a read waits until that index is applied.
  */
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */
@@ -588,12 +590,12 @@ struct ms_store_opened {
 };
 
 /*
- * AUTH_STATE: delivers all users and roles, as encoded by ms_auth_encode(). storaged sends it after
- * every change, before any other message. On a new link it precedes STORE_OPENED, unless the
- * cluster has never had users or roles.
+ * AUTH_STATE: delivers all users and roles, as encoded by ms_auth_encode(). After every change to
+ * them, AUTH_STATE is the next message that storaged sends. On a new link, storaged sends
+ * AUTH_STATE before STORE_OPENED, unless the cluster has never had users or roles.
  */
 struct ms_auth_state {
-    raft_index index; /* log index of the last change */
+    raft_index index; /* log index of the last change to the users and roles */
 };
 
 /*
@@ -637,9 +639,9 @@ struct ms_store_space {
 
 /*
  * STORE_GET and STORE_READ ask storaged to read data that apid cannot read itself. storaged
- * responds once to each request, after it has applied the log up to the request's index. Waiting
- * requests do not block others, so responses may arrive in any order. If the link closes, apid
- * resends the pending requests.
+ * responds once to each request, after it has applied the log up to the request's index. A request
+ * that is waiting for its index does not block other requests, so responses may arrive in any
+ * order. If the link closes, apid resends the pending requests.
  */
 
 /*
@@ -682,7 +684,7 @@ enum ms_store_read_kind {
      * of events (common/kv/events_page.h), even if its code is MS_RESULT_COMPACTED.
      */
     MS_STORE_READ_EVENTS = 2,
-    /* There is no payload. The response has lease information (common/ipc/lease_info.h). */
+    /* The request has no payload. The response has lease information (common/ipc/lease_info.h). */
     MS_STORE_READ_LEASES = 3,
 };
 

@@ -30,8 +30,8 @@ void ms_reassembly_fini(struct ms_reassembly *reassembly);
  * Returns MS_EPROTO and changes nothing if the part is empty, does not directly follow the previous
  * part, or makes the payload exceed MS_REASSEMBLY_BYTES_MAX.
  *
- * If memory runs out, the payload is discarded. The caller can still pass its remaining parts. The
- * failed call and the calls for those parts return MS_ENOMEM.
+ * If memory runs out, the function discards the payload and returns MS_ENOMEM. The caller may still
+ * pass the remaining parts of that payload, and each such call also returns MS_ENOMEM.
  */
 int ms_reassembly_add(struct ms_reassembly *reassembly, size_t offset, const uint8_t *bytes,
                       size_t len_bytes);

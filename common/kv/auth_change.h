@@ -36,9 +36,9 @@ enum ms_auth_action {
     MS_AUTH_REVOKE_ROLE = 7,        /* name: user; argument: role */
     MS_AUTH_ADD_ROLE = 8,           /* name: role */
     MS_AUTH_DELETE_ROLE = 9,        /* name: role */
-    MS_AUTH_GRANT_PERMISSION = 10,  /* name: role; argument: key; range_end; access */
-    MS_AUTH_REVOKE_PERMISSION = 11, /* name: role; argument: key; range_end */
-    MS_AUTH_ADD_TOKEN_KEY = 12,     /* name: public key that verifies tokens */
+    MS_AUTH_GRANT_PERMISSION = 10,  /* name: role; argument: key; also uses range_end and access */
+    MS_AUTH_REVOKE_PERMISSION = 11, /* name: role; argument: start key; also uses range_end */
+    MS_AUTH_ADD_TOKEN_KEY = 12,     /* name: holds a public key for verifying tokens */
 };
 #define MS_AUTH_ACTION_MAX MS_AUTH_ADD_TOKEN_KEY
 
@@ -86,7 +86,10 @@ void ms_auth_change_encode(const struct ms_auth_change *change, uint8_t *dst);
  */
 int ms_auth_change_decode(const uint8_t *data, size_t len_bytes, struct ms_auth_change *out);
 
-/* Returns the keys to which a change of a permission applies. The result points into the change. */
+/*
+ * Returns the key range of the permission that `change` grants or revokes. The result points into
+ * `change`.
+ */
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change);
 
 /* Compares two byte strings in the order of ms_key_compare(). */

@@ -15,8 +15,8 @@
 #include "common/version.h"
 
 /*
- * Stands for the required cluster version of a command that this build cannot decode. No cluster
- * ever reaches this version.
+ * A command that this build cannot decode is treated as requiring this cluster version. No cluster
+ * ever reaches it.
  */
 #define MS_COMMAND_VERSION_UNKNOWN UINT32_MAX
 

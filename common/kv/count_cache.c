@@ -12,8 +12,9 @@
 #include "common/kv/incremental_scan.h"
 
 /*
- * Maximum number of history bytes to read when updating a cached key count. Each change counts as
- * its size plus a fixed overhead; see MS_KEY_COST_BYTES.
+ * A cached key count is brought up to date by reading the changes in the history. This is the
+ * maximum number of bytes to read for one update. Each change counts as its size plus a fixed
+ * overhead; see MS_KEY_COST_BYTES.
  */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 

@@ -4,8 +4,9 @@
  * Each page reports how many keys remain in the range, including the page itself. Counting them
  * again for every page would take quadratic time. With the cache, only the first page counts them.
  *
- * An entry records how many keys a range held at one revision, so it never becomes invalid. A read
- * at a later revision adjusts the cached count for the keys created and deleted since then.
+ * A cache entry records how many keys a range held at one specific revision, so later writes never
+ * make the entry invalid. A read at a later revision adjusts the cached count for the keys created
+ * and deleted since then.
  */
 #ifndef METASTORE_COMMON_KV_COUNT_CACHE_H
 #define METASTORE_COMMON_KV_COUNT_CACHE_H
@@ -40,7 +41,7 @@ struct ms_count_cache {
     size_t next_victim; /* array index of the entry to replace when all entries are in use */
 };
 
-/* Returns the id of a key range. */
+/* Returns the hash that identifies a key range in the cache. */
 struct ms_range_id ms_range_id_of(const struct ms_key_range *range);
 
 /*
@@ -57,9 +58,10 @@ void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_range_coun
 void ms_count_cache_remove(struct ms_count_cache *cache, const struct ms_range_count *count);
 
 /*
- * Computes the number of keys in `range` at `revision`, by applying the changes in history to the
- * count in `earlier`. Returns MS_ENOENT if those changes have been compacted or are too many to
- * read in one step. The caller must then count the keys itself. Other errors come from `reader`.
+ * Computes the number of keys in `range` at `revision`. Starts from `earlier`, the count at an
+ * earlier revision, and adjusts it for the changes made since then. Returns MS_ENOENT if those
+ * changes have been compacted or are too many to read in one step. The caller must then count the
+ * keys itself. Other errors come from `reader`.
  */
 int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_range *range,
                       const struct ms_range_count *earlier, uint64_t revision, uint64_t *keys);

@@ -16,8 +16,8 @@
 #include "common/kv/result.h"
 
 /*
- * Maximum size of an encoded page. A page can hold two maximum-size values: one event and its
- * previous version.
+ * Maximum size of an encoded page of events. It is large enough for one event whose new value and
+ * previous value both have the maximum size.
  */
 #define MS_EVENTS_BODY_MAX (160u * 1024u * 1024u)
 

@@ -11,8 +11,9 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
 
 /*
  * Returns the revision to pass to the underlying ms_kv_reader. A nonzero `wanted` is returned
- * unchanged. If `wanted` is 0, the read must use the scan's revision. While that revision is still
- * the latest, it is passed as 0 (latest), which makes lookups cheaper.
+ * unchanged. If `wanted` is 0, returns the revision at which the scan reads. As an optimization,
+ * returns 0 ("latest") instead while the scan's revision is still the latest, because lookups at
+ * revision 0 are cheaper.
  */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {

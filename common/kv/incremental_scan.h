@@ -19,7 +19,8 @@
 
 struct ms_incremental_scan {
     struct ms_kv_reader inner; /* the underlying reader that the current step of the scan uses */
-    struct ms_store_meta meta; /* store metadata at the start of the scan's current step */
+    /* the store's metadata, as read when the scan's current step began */
+    struct ms_store_meta meta;
     size_t allowed_bytes;
     /*
      * bytes scanned in the current step of the scan; can exceed the step's limit by the cost of one
@@ -28,8 +29,8 @@ struct ms_incremental_scan {
     size_t cost_bytes;
     uint64_t revision; /* revision at which all steps of the scan read; 0 before the first step */
     /*
-     * length of `last`, the key at which walk() paused because it reached the byte limit; 0 if
-     * walk() is not paused
+     * Length of `last`, or 0 if walk() is not paused. `last` is the key at which walk() paused when
+     * it reached the byte limit.
      */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
@@ -40,7 +41,8 @@ void ms_incremental_scan_init(struct ms_incremental_scan *scan);
 
 /*
  * Starts one step of the scan, with a budget of allowed_bytes. Sets *out to the reader to use for
- * that step. That reader holds pointers to `scan` and to the context of `inner`.
+ * that step. That reader wraps the reader `inner`, and holds pointers to `scan` and to the context
+ * of `inner`.
  *
  * Data read through the reader's history() function counts toward the budget. However, history()
  * does not stop when the budget runs out, so its visitor callback must limit how much is read.

@@ -6,10 +6,10 @@
 #include "common/kv/range_private.h"
 
 /*
- * Number of keys at the start of a page that are looked up in the cache of key counts. Each page
- * caches its count under the key that follows the page. That key is normally the first key of the
- * next page. It is the second key if the client starts the next page at the last key that it has
- * already received.
+ * Number of keys at the start of a page that are looked up in the cache of key counts. The previous
+ * page cached its count under the first key that it did not return. Normally, the new page starts
+ * with that key. But a client may start the new page at the last key that it has already received,
+ * and the cached key then comes second.
  */
 #define CACHED_START_KEYS 2
 
@@ -30,8 +30,8 @@ static struct ms_key_range range_from(const struct query *query, const uint8_t *
 }
 
 /*
- * Searches the count cache for the number of keys from kv to the end of the range. Call this
- * function before counting kv.
+ * Looks up the number of keys from kv to the end of the range in the cache of key counts. Call this
+ * function before kv is added to the read's key count.
  */
 static void find_cached_count(struct ordered *ordered, const struct ms_kv *kv)
 {
@@ -84,8 +84,8 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
             return false;
         }
         /*
-         * Continue until the limit on returned keys is reached. With a filter, continue past that
-         * limit to find out whether at least one more key matches.
+         * Continue if more keys may still be returned. If the request has a filter, continue even
+         * past the limit, to find out whether at least one more key matches.
          */
         if (limit_remaining(query) > 0 || ms_range_filter_is_set(filter)) {
             return true;
@@ -111,8 +111,9 @@ static bool on_remaining_key(void *ctx, const struct ms_kv *kv)
 }
 
 /*
- * Computes ordered->total from the key count that an earlier page cached. Leaves it unchanged if
- * the cached count cannot be adjusted to the revision of this read.
+ * Computes ordered->total from the key count that was cached while reading an earlier page. That
+ * count might belong to another revision. If it cannot be adjusted to the revision of this read,
+ * ordered->total is left unchanged.
  */
 static int use_cached_count(struct ordered *ordered)
 {
@@ -129,8 +130,9 @@ static int use_cached_count(struct ordered *ordered)
 }
 
 /*
- * Removes the cached key count that this page used. If another page follows, caches the number of
- * keys from that page onward.
+ * Updates the cache of key counts after one page of a paginated read. Removes the cached count that
+ * this page used. If another page follows, caches the number of keys from the start of that next
+ * page to the end of the range.
  */
 static void update_count_cache(const struct ordered *ordered)
 {

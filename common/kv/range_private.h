@@ -34,19 +34,16 @@ struct ordered {
     struct ms_range_count cached;
     uint64_t keys_before_start;
     /*
-     * hash that identifies the rest of the key range in the count cache; the rest starts at the
-     * first key beyond the limit, and is what the next page will read
+     * Hash that identifies the rest of the key range in the cache of key counts. The rest is what
+     * the next page will read. It starts at the first key beyond the request's limit.
      */
     struct ms_range_id next;
-    /*
-     * number of keys in the range that come before the first key of the next page; 0 until `next`
-     * is set
-     */
+    /* number of keys in the range that precede the next page; 0 until the `next` field is set */
     uint64_t keys_before_next;
     size_t start_bytes;
     /*
-     * length of `last`, the key at which the scan for the keys to return stopped; 0 until that scan
-     * has stopped
+     * length of `last`, which is the key at which collecting the keys to return stopped; 0 while
+     * keys are still being collected
      */
     size_t last_bytes;
     uint8_t start[MS_KEY_BYTES_MAX];

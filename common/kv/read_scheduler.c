@@ -12,9 +12,9 @@
 #define BUSY_QUEUE_LENGTH 16
 
 /*
- * Limits the memory of queued reads to 1/HELD_SHARE of the maximum result size. The oldest read
- * does not count toward this limit. Once the limit is reached, only the oldest read runs and the
- * others pause.
+ * Queued reads may hold at most 1/HELD_SHARE of the maximum result size in memory. Once they reach
+ * this limit, they pause. The oldest read is an exception: its memory is not counted, and it keeps
+ * running.
  */
 #define HELD_SHARE 4
 

@@ -5,9 +5,9 @@
  * Each operation is first tried immediately, with a small limit on the bytes scanned. An operation
  * that exceeds the limit is queued as a "long read".
  *
- * Half of the steps go to the oldest long read, so that reads keep finishing even under heavy load.
- * The other half rotate among all long reads, so that a small read does not have to wait for a huge
- * one.
+ * The oldest long read gets half of the steps, so that reads keep finishing even under heavy load.
+ * All long reads take turns for the other half, so that a moderately large read does not have to
+ * wait for a huge one.
  */
 #ifndef METASTORE_COMMON_KV_READ_SCHEDULER_H
 #define METASTORE_COMMON_KV_READ_SCHEDULER_H
@@ -44,7 +44,11 @@ struct ms_read_scheduler {
     size_t result_bytes_max; /* limit on the result of one read; 0 means MS_READ_BODY_MAX */
     size_t count;
     size_t held_bytes;
-    bool is_for_oldest; /* toggles so that the oldest read gets at least half of the steps */
+    /*
+     * true if it is the oldest read's turn; alternates, so that the oldest read runs at least every
+     * other step
+     */
+    bool is_for_oldest;
     struct ms_queue by_age;
     struct ms_queue round_robin;
     struct ms_count_cache counts;

@@ -40,7 +40,7 @@ enum ms_check_flag {
      */
     MS_CHECK_COPY = 4,
     /*
-     * the member failed its last state check that reached a result, or stopped serving so that its
+     * the member failed its last conclusive state check, or it has stopped serving so that its
      * state can be repaired
      */
     MS_CHECK_DIVERGED = 8,
@@ -69,8 +69,8 @@ struct ms_check {
 };
 
 /*
- * Returns true if len_bytes is a valid length for an encoded state check. The content needs no
- * further validation.
+ * Returns true if len_bytes is a valid length for an encoded state check. Any bytes of such a
+ * length can be decoded, so the content needs no validation.
  */
 bool ms_check_length_is_valid(size_t len_bytes);
 

@@ -381,7 +381,10 @@ const char *ms_tls_handshake_error(const SSL *connection)
 
 /* ---- expiry ---- */
 
-/* Replaces *first with the given period if that period ends earlier. `until` may be NULL. */
+/*
+ * Replaces *first with the validity period from `from` to `until` if that period ends before *first
+ * does. Does nothing if `until` is NULL.
+ */
 static void keep_first_to_expire(struct ms_tls_validity *first, const ASN1_TIME *from,
                                  const ASN1_TIME *until)
 {

@@ -34,8 +34,8 @@ int ms_tls_context_create(int bundle_fd, enum ms_tls_verify verify, SSL_CTX **ou
                           struct ms_err *err);
 
 /*
- * Returns the validity period of the certificate or revocation list that expires first in the given
- * file. Returns all zeros if nothing in that file expires.
+ * Among the certificates and revocation lists in the given file, finds the one that expires first,
+ * and returns its validity period. Returns all zeros if nothing in the file expires.
  */
 struct ms_tls_validity ms_tls_context_validity(SSL_CTX *context, enum ms_tls_file file);
 

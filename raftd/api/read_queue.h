@@ -51,8 +51,8 @@ struct read_queue {
     uint64_t last_seq;
     struct ms_instant sent_at;
     /*
-     * The cluster's commit index, or READ_QUEUE_UNKNOWN until it is known. raftd learns this index
-     * by making a ReadIndex request of its own (read_queue_add_local()).
+     * The cluster's commit index, as returned by raftd's own ReadIndex request
+     * (read_queue_add_local()). READ_QUEUE_UNKNOWN until that request has completed.
      */
     raft_index local_index;
     bool local_pending;

@@ -175,8 +175,8 @@ int confchange_simple(struct tracker *tracker, raft_index last_index,
         return rc;
     }
     /*
-     * The old and new majorities are only guaranteed to overlap if at most one voter changes (Raft
-     * thesis 4.1).
+     * Reject a change of more than one voter, because the old and new majorities might then not
+     * overlap (Raft thesis 4.1).
      */
     if (difference(&before, &tracker->conf.voters) > 1) {
         *reason = "more than one voter changed without entering joint config";

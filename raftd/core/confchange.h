@@ -12,9 +12,9 @@
 #include "raftd/core/tracker.h"
 
 /*
- * Rules for all confchange functions: If the change is invalid for the current configuration or
- * would exceed RAFT_MEMBERS_MAX, they return MS_EINVAL and set *reason. Their last_index parameter
- * is the log index at which the leader starts probing the logs of new members.
+ * These rules apply to all confchange functions. They return MS_EINVAL and set *reason if the
+ * change is invalid for the current configuration or would exceed RAFT_MEMBERS_MAX. The last_index
+ * parameter is the log index at which the leader starts probing the logs of new members.
  */
 
 /* Applies changes that add or remove at most one voter, without using a joint configuration. */

@@ -264,7 +264,7 @@ int core_candidate_step(struct raft *raft, const struct raft_message *message)
         raft->state == RAFT_STATE_PRE_CANDIDATE ? RAFT_MSG_PRE_VOTE_RESP : RAFT_MSG_VOTE_RESP;
 
     if (is_from_leader(message->type)) {
-        /* Another candidate won the election (Raft 5.2). */
+        /* A message from a leader means that another candidate won the election (Raft 5.2). */
         if (message->term != raft->term && !raft->options.etcd_rules_only) {
             /* The message has term 0, which is invalid for a message from a leader. */
             return MS_EINVAL;

@@ -143,8 +143,9 @@ static void append_rejected(struct raft *raft, struct progress *progress,
         /*
          * Choose where to probe next. The rejection names an entry in the peer's log by its index
          * (the hint) and term (log_term). Terms never decrease along a log, so none of the peer's
-         * earlier entries has a higher term. Skip the leader's entries with a higher term, because
-         * they cannot match. This needs at most one probe per term (Raft 5.3).
+         * earlier entries has a term above log_term. The leader's entries with a term above
+         * log_term therefore cannot match, and are skipped. This needs at most one probe per term
+         * (Raft 5.3).
          */
         hint = raftlog_find_by_term(&raft->log, hint, message->log_term).index;
     }
@@ -171,8 +172,9 @@ static void advance_progress(struct raft *raft, struct progress *progress, raft_
         break;
     case RAFT_PROGRESS_SNAPSHOT:
         /*
-         * Resume replication if the leader's log still contains the entries after the peer's match
-         * index. It does not matter which snapshot the peer installed.
+         * The peer has acknowledged a log index (its match index) while a snapshot was pending.
+         * Resume replication if the leader's log still contains the entries after that index. It
+         * does not matter which snapshot the peer installed.
          */
         if (progress->match + 1 >= raftlog_first_index(&raft->log)) {
             char buffer[PROGRESS_TEXT_MAX];

@@ -7,8 +7,8 @@
 #include "raftd/core/core.h"
 
 /*
- * Frees the inflight windows that the new configuration, `next`, no longer uses. An inflight window
- * tracks the unacknowledged MsgApps to one member.
+ * An inflight window tracks the unacknowledged MsgApps to one member. This function frees the
+ * windows that the new configuration, `next`, no longer uses.
  */
 static void free_unused_windows(struct raft *raft, const struct tracker *next)
 {
@@ -125,8 +125,8 @@ int raft_apply_conf_change(struct raft *raft, const struct raft_conf_change *cha
         return rc;
     }
     /*
-     * core_reserve() sized the message queue for the current members, but the new configuration
-     * might have more members.
+     * Reserve more space in the message queue. core_reserve() sized the queue for the current
+     * members, but the new configuration might have more members.
      */
     rc = core_list_reserve(&raft->options.alloc, &raft->messages,
                            3 * next.count + raft->reads.count);

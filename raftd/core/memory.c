@@ -222,9 +222,9 @@ void raft_snapshot_release(struct raft_snapshot *snapshot)
 /*
  * An array of messages, with its capacity stored just before the first item.
  *
- * Such arrays change owners as a plain pointer to the items. The possible owners are the message
- * queue, struct raft_ready and a message's list of responses. With this layout, the new owner can
- * find the capacity, which it needs to grow or free the array.
+ * Such an array can be owned by the message queue, by struct raft_ready or by a message's list of
+ * responses. Only a pointer to the items is passed from one owner to the next. This layout lets the
+ * new owner find the capacity, which it needs to grow or free the array.
  */
 struct message_array {
     size_t capacity;

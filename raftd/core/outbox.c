@@ -1,9 +1,9 @@
 /*
  * Queues outgoing messages.
  *
- * A node must still honor its votes and append acknowledgments after a crash (Raft thesis 3.8).
- * Vote responses and append acknowledgments are therefore delayed until the pending disk writes are
- * durable. All other messages can be sent immediately.
+ * A crash must not make a node forget a vote that it has granted, or entries that it has
+ * acknowledged (Raft thesis 3.8). Vote responses and append acknowledgments are therefore delayed
+ * until the pending disk writes are durable. All other messages can be sent immediately.
  */
 #include <assert.h>
 

@@ -152,8 +152,8 @@ void progress_sent(struct progress *progress, size_t count, uint64_t bytes)
         inflights_add(&progress->inflights, progress->next - 1, bytes);
     }
     /*
-     * If the limit on unacknowledged MsgApps is reached, pause replication until the peer responds
-     * to this MsgApp or an earlier message.
+     * If the limit on unacknowledged MsgApps is reached, pause replication. It resumes when the
+     * peer responds to this MsgApp or to an earlier message.
      */
     progress->flow_paused = inflights_full(&progress->inflights);
 }
@@ -186,8 +186,8 @@ bool progress_decrease(struct progress *progress, raft_index rejected, raft_inde
         progress->next = progress->match + 1;
     } else {
         /*
-         * Only one probe, at index next - 1, is outstanding. A rejection of any other index is
-         * stale.
+         * The only outstanding probe is the MsgApp for index next - 1. A rejection of any other
+         * index refers to an older message and is ignored.
          */
         if (progress->next - 1 != rejected) {
             return false;

@@ -72,17 +72,18 @@ struct progress {
     uint64_t read_acked;
     /*
      * Session number of the member, which changes when the member is removed and added again. The
-     * leader ignores responses with an old number, because the member might have lost its log since
-     * sending them. The number is 0 for a member that has been in the configuration since the term
-     * began.
+     * leader ignores responses with an old session number, because the member might have lost its
+     * log since it sent those responses. The number is 0 for a member that has been in the
+     * configuration since the term began.
      */
     uint64_t session;
     struct inflights inflights;
 };
 
 /*
- * Enters the probe state. Probing resumes after the matched index, or after the snapshot that was
- * just delivered.
+ * Enters the probe state, in which the leader searches for the last entry that the follower's log
+ * shares with its own. The search starts after the highest index that is known to match, or after
+ * the snapshot that was just delivered.
  */
 void progress_become_probe(struct progress *progress);
 
@@ -103,9 +104,9 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending `commit` could advance the member's commit index. This requires two
- * indexes to be above sent_commit, the commit index last sent to the member: `commit` itself, and
- * the index of the last entry sent to the member.
+ * Returns true if sending `commit` could advance the member's commit index. sent_commit is the
+ * commit index last sent to the member. `commit` must be above sent_commit, and so must the index
+ * of the last entry sent to the member.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

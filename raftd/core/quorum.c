@@ -54,7 +54,10 @@ static enum quorum_result tally(const struct raft_ids *voters, quorum_vote_fn vo
     size_t undecided = 0;
 
     if (voters->count == 0) {
-        /* An empty voter set must not block an election in a joint configuration. */
+        /*
+         * An empty voter set counts as won. In a joint configuration, an election must win in both
+         * voter sets, and an empty set must not block it.
+         */
         return QUORUM_WON;
     }
     for (size_t i = 0; i < voters->count; i++) {

@@ -113,12 +113,15 @@ struct raft_entry {
     raft_index index;
     const void *data; /* NULL means no data, which is encoded differently from empty data. */
     size_t len_bytes; /* Length of data. */
-    /* The buffer that keeps `data` alive, or NULL if `data` outlives the struct raft. */
+    /*
+     * The buffer that owns the memory of `data`. NULL if that memory stays valid for longer than
+     * the Raft core (struct raft) exists.
+     */
     struct raft_buffer *owner;
     enum raft_entry_type type;
     /*
-     * True if this empty entry replaced a rejected configuration change. The flag affects only the
-     * encoded size and is not stored.
+     * True if this is an empty entry that took the place of a rejected configuration change. The
+     * flag is not stored. It affects only the entry's encoded size.
      */
     bool is_placeholder;
 };
@@ -279,7 +282,8 @@ struct raft_message {
     enum raft_message_type type;
     bool reject;
     /*
-     * True if the election is part of a leadership transfer. Voters then ignore the leader lease.
+     * True if the election is part of a leadership transfer. Voters then consider the vote request
+     * even if they have heard from the current leader recently.
      */
     bool by_transfer;
     node_id to;
@@ -288,7 +292,9 @@ struct raft_message {
     raft_term log_term;
     raft_index index;
     raft_index commit;
-    /* In vote messages, the term of the entry at `commit`, or 0 if unknown. */
+    /*
+     * In vote messages, the term of the log entry at index `commit`, or 0 if that term is unknown.
+     */
     raft_term commit_term;
     node_id vote;
     union {
@@ -463,9 +469,10 @@ struct raft_options {
     bool disable_conf_change_validation;
     bool disable_proposal_forwarding;
     /*
-     * Normally a follower ignores all vote requests while its leader's lease is valid. If this
-     * option is true, requests from that leader are exempt, so a restarted leader can be reelected
-     * immediately. A leader must then give up its lease before it campaigns.
+     * If true, a restarted leader can be reelected immediately. Normally a follower ignores all
+     * vote requests while its leader's lease is valid. With this option, it makes an exception for
+     * requests from that same leader. The option requires a leader to give up its lease before it
+     * campaigns.
      */
     bool leader_may_recampaign;
     /*
@@ -556,8 +563,8 @@ int raft_step(struct raft *raft, const struct raft_message *message);
  */
 int raft_propose(struct raft *raft, const struct raft_entry *entries, size_t count);
 /*
- * Proposes a configuration change. Only one change may be pending at a time. The leader replaces
- * any further change with an empty entry.
+ * Proposes a configuration change. Only one change may be pending at a time. If another change is
+ * already pending, the leader appends an empty entry instead of the new change.
  */
 int raft_propose_conf_change(struct raft *raft, const struct raft_conf_change *change);
 /*

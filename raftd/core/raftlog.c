@@ -125,8 +125,8 @@ static void join_unstable(const struct raftlog *log, raft_index end, uint64_t ma
     block = core_block_create(&unstable->alloc, stable->count + count);
     if (block == NULL) {
         /*
-         * Allocation failed, so return only the stable entries. The remaining entries are requested
-         * later.
+         * The block that would combine the stable and unstable entries could not be allocated.
+         * Return only the stable entries. The unstable entries are requested later.
          */
         return;
     }
@@ -271,8 +271,8 @@ int raftlog_next_committed(struct raftlog *log, bool allow_unstable, struct raft
         return rc;
     }
     /*
-     * Treat any remaining error as a sign that storage is still loading the entries. They cannot
-     * have been compacted, because they have not been applied yet.
+     * Any other error is taken to mean that storage is still loading the entries. The error cannot
+     * mean that they were compacted, because only applied entries are compacted.
      */
     log->applying_fetch = rc != MS_OK;
     return MS_OK;

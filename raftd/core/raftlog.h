@@ -68,10 +68,14 @@ bool raftlog_match(const struct raftlog *log, struct entry_id id);
 bool raftlog_up_to_date(const struct raftlog *log, struct entry_id id);
 
 /*
- * Returns a new reference to the entries in [first, end), limited to max_bytes but including at
- * least one entry. Requires first < end <= last index + 1. If there is not enough memory to combine
- * stable and unstable entries, only the stable entries are returned. Returns MS_EAGAIN if storage
- * must load the entries first. Can also return MS_ECOMPACTED or MS_ENOMEM.
+ * Returns a new reference to the entries in [first, end). Their size is limited to max_bytes, but
+ * at least one entry is included. Requires first < end <= last index + 1.
+ *
+ * The range can span stable entries (in storage) and unstable ones (not yet durable). If there is
+ * not enough memory to combine the two kinds, only the stable entries are returned.
+ *
+ * Returns MS_EAGAIN if storage must load the entries first. Can also return MS_ECOMPACTED or
+ * MS_ENOMEM.
  */
 int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, uint64_t max_bytes,
                   struct raft_slice *out);
@@ -84,8 +88,9 @@ int raftlog_slice(const struct raftlog *log, raft_index first, raft_index end, u
 raft_index raftlog_find_conflict(const struct raftlog *log, const struct raft_entry *entries,
                                  size_t count);
 /*
- * Finds the last entry at or before `index` whose term is at most `term`. The search also stops at
- * an entry whose term is unknown, and reports that entry's term as 0.
+ * Finds the last entry at or before `index` whose term is at most `term`, by searching backward. If
+ * the search first reaches an entry whose term is unknown, returns that entry's index with a term
+ * of 0.
  */
 struct entry_id raftlog_find_by_term(const struct raftlog *log, raft_index index, raft_term term);
 

@@ -101,8 +101,8 @@ static void push_append_response(struct raft *raft, const struct raft_ready *rea
      * is safe because writes complete in order, so the entry is durable by the time this write
      * completes.
      *
-     * A new leader might overwrite the entry before then. In that case the term has changed, so
-     * step_lower_term() ignores this acknowledgment.
+     * A new leader might overwrite the entry before this write completes. That is also safe: a new
+     * leader means a new term, so step_lower_term() ignores this acknowledgment.
      */
     if (unstable->count > 0) {
         struct entry_id last = raftlog_last_id(&raft->log);

@@ -51,7 +51,10 @@ const struct progress *tracker_get(const struct tracker *tracker, node_id id);
 /* Stores the voters of both halves of the configuration in *out, sorted by id. */
 void tracker_voters(const struct tracker *tracker, struct raft_ids *out);
 
-/* Returns true if `id` is a voter in either half of the configuration. */
+/*
+ * Returns true if `id` is a voter. In a joint configuration, both the incoming and the outgoing
+ * voters count.
+ */
 bool tracker_is_voter(const struct tracker *tracker, node_id id);
 /* Returns true if `id` is the only voter, so that no other node can become leader. */
 bool tracker_is_sole_voter(const struct tracker *tracker, node_id id);

@@ -104,8 +104,8 @@ static void truncate_entries(struct unstable *unstable, size_t keep)
         return;
     }
     /*
-     * Slices might still point to the entries being truncated, so do not overwrite them. Copy the
-     * entries that stay to the spare array instead.
+     * Copy the remaining entries to the spare array instead of truncating in place. Slices might
+     * still point to the truncated entries, so those entries must not be overwritten.
      */
     assert(unstable->spare != NULL && unstable->spare->used == 0);
     core_block_append(unstable->spare, entries_of(unstable), keep);
@@ -123,7 +123,7 @@ void unstable_append(struct unstable *unstable, const struct raft_entry *entries
 
     assert(count > 0);
     if (first == unstable->offset + unstable->count) {
-        /* The new entries directly follow the existing entries. */
+        /* The new entries directly follow the existing entries, so nothing has to be truncated. */
     } else if (first <= unstable->offset) {
         core_logger_write(unstable->logger, RAFT_LOG_INFO,
                           "replace the unstable entries from index %lu", first);

@@ -13,16 +13,22 @@
 #include "raftd/core/raft.h"
 
 /*
- * Invariants: the entries with indexes offset .. offset + count - 1 are stored at
- * block->entries[start ..], and offset <= offset_in_progress <= offset + count. Entries before
- * offset_in_progress are being written. If offset is at or below storage's last index, the next
- * write truncates the stored log first.
+ * The unstable log holds `count` entries, starting at log index `offset`. They are stored in
+ * block->entries, starting at array position `start`.
+ *
+ * The entries before offset_in_progress are being written. Invariant: offset <= offset_in_progress
+ * <= offset + count.
+ *
+ * If `offset` is at or below storage's last index, the next write truncates the stored log first.
  */
 struct unstable {
     struct raft_alloc alloc;
     const struct logger *logger;
     struct raft_block *block; /* Array that holds the unstable entries. NULL until first needed. */
-    /* Spare entry array, reserved for the next append that overwrites existing entries. */
+    /*
+     * A second entry array, allocated in advance for the next append that overwrites existing
+     * entries.
+     */
     struct raft_block *spare;
     size_t start;
     size_t count;

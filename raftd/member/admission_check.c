@@ -78,9 +78,9 @@ static enum peers_rejection check_data_id(struct admission *admission,
     if (known != 0 && known != peer_hello->data_id) {
         if (peer_hello->cluster_id != 0 && peer_hello->conf_index > admission->conf_index) {
             /*
-             * The peer's data directory differs from the recorded one, but the peer has a newer
-             * membership than this node. The peer must have been removed and added again with a new
-             * directory, by changes that this node has not applied yet.
+             * Admit the peer, although its data directory differs from the recorded one. The peer
+             * has applied membership changes that this node has not applied yet. Those changes must
+             * have removed the peer and added it again with a new directory.
              */
             return PEERS_ADMITTED;
         }
@@ -117,11 +117,12 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
 }
 
 /*
- * Validates a peer that is not in this node's membership.
+ * Validates a peer that this node does not know as a member.
  *
- * A peer that sends cluster id 0 is still joining. Any other peer has been a member at some point.
- * If its membership is newer than this node's, it was added recently and is admitted. If its
- * membership is older, it has been removed.
+ * A peer that sends cluster id 0 is still joining. Any other peer has been a member at some point,
+ * so the two nodes' versions of the member list are compared. If the peer's version is newer, the
+ * peer was added recently and is admitted. If the peer's version is older, the peer has been
+ * removed.
  */
 static enum peers_rejection check_unknown_peer(struct admission *admission,
                                                const struct peers_hello *peer_hello,

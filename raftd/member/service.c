@@ -17,17 +17,17 @@
 #include "raftd/member/rules.h"
 
 /*
- * The retry interval for temporarily rejected requests is the election timeout divided by this
- * number. At the same interval, the leader checks whether any data directory ids or client URLs are
- * missing from the membership.
+ * The election timeout divided by this number gives the interval of two periodic actions.
+ * Temporarily rejected requests are retried, and the leader checks whether the membership lacks any
+ * data directory ids or client URLs.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
 /*
  * A pending membership request that was made on this node.
  *
- * A nonzero sent_term means that the request was sent to the leader of that term. That leader might
- * have proposed the change, and the result is not known yet. A nonzero done_index means that the
+ * If sent_term is not 0, the request was sent to the leader of that term, and its result is not
+ * known yet. That leader might already have proposed the change. If done_index is not 0, the
  * request completes when that log index is applied.
  */
 struct request {
@@ -43,7 +43,7 @@ struct request {
     struct ms_instant sent_at;
     raft_index done_index;
     struct ms_instant retry_at;
-    enum ms_member_code code; /* Code of the last temporary rejection. */
+    enum ms_member_code code; /* Result code of this request's last temporary rejection. */
     char text[MS_MEMBER_TEXT_BYTES];
 };
 
@@ -288,8 +288,8 @@ static void send_to_leader(struct member_service *service, struct request *reque
 }
 
 /*
- * Completes a request for a leadership transfer once a new term has begun. The result depends on
- * which member became leader.
+ * Completes a request for a leadership transfer once a new term has begun and its leader is known.
+ * The result depends on which member became leader.
  */
 static void check_new_leader(struct member_service *service, struct request *request)
 {
@@ -341,9 +341,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * The requested change was lost, so it is safe to send the request again. If the change
-         * were in the log, it would come before all entries of later terms. This node has now
-         * applied an entry of a later term without seeing the change.
+         * The requested change was lost, so it is safe to send the request again. Had the change
+         * been in the log, it would have come before all entries of later terms. But this node has
+         * applied an entry of a later term without having seen the change.
          */
         request->sent_term = 0;
         request->retry_at = now;
@@ -462,10 +462,10 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * If a term has begun or the previous membership change was just applied, the core accepts a
-     * new change. Use this chance to record any missing data directory ids right away. Until a
-     * member's id is recorded, the cluster cannot detect that the member's data directory was
-     * replaced.
+     * Record any missing data directory ids right away if the core can now accept a membership
+     * change. That is the case when a term has just begun or the previous change was just applied.
+     * The ids are urgent: until a member's id is recorded, the cluster cannot detect that the
+     * member's data directory was replaced.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

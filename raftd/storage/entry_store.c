@@ -7,8 +7,8 @@
 #define CAPACITY_MIN 256u
 
 /*
- * Returns the memory cost of an entry. The cost includes the struct raft_entry itself, so that the
- * byte limits also bound the number of empty entries.
+ * Returns the memory cost of an entry: its data plus the struct raft_entry itself. Counting the
+ * struct gives even empty entries a cost, so the byte limits also bound their number.
  */
 static uint64_t cost_of(const struct raft_entry *entry)
 {
@@ -135,8 +135,8 @@ void entry_store_applied(struct entry_store *store, raft_index index)
 {
     assert(index <= entry_store_last_index(store));
     /*
-     * The `index` argument can be lower than store->applied if a snapshot was installed in the
-     * meantime.
+     * The loop may have nothing to do: installing a snapshot can already have moved store->applied
+     * past `index`.
      */
     while (store->applied < index) {
         store->applied++;

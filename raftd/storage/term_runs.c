@@ -107,8 +107,8 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
         return MS_EPROTO;
     }
     /*
-     * Prepend the older runs (ranges of entries with the same term) that storaged sent. One of them
-     * overlaps the first run that was already known, so merge those two.
+     * Prepend the older runs that storaged sent. A run is a range of entries with the same term.
+     * One of the older runs overlaps the first run that was already known, so merge those two runs.
      */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));

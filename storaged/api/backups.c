@@ -159,7 +159,10 @@ static int send_chunk(struct api_backup *backup, struct ms_link *link)
     }
     backup->status = read_chunk(backup, payload, len_bytes);
     if (backup->status != MS_OK) {
-        /* the read failed, so skip ms_link_commit(); the apid never sees the unfinished message */
+        /*
+         * the file could not be read; without ms_link_commit(), apid never sees the unfinished
+         * message
+         */
         return MS_OK;
     }
     ms_link_commit(link);

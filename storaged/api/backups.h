@@ -24,11 +24,12 @@
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
 struct api_backup {
-    uint64_t snapshot_request_id; /* 0 if this slot is free */
+    /* id of the snapshot request for this backup, or 0 if this slot is free */
+    uint64_t snapshot_request_id;
     uint32_t instance;
     /*
-     * True until the backup ends. If its snapshot request is still pending then, this slot stays
-     * occupied until the request completes.
+     * True until the backup ends. If the backup ends while its snapshot request is pending, this
+     * slot stays occupied until that request completes.
      */
     bool is_active;
     bool chunk_requested; /* true if the apid is waiting for the chunk at `offset` */

@@ -223,8 +223,8 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         break;
     case MS_COMMAND_OP:
         /*
-         * If the operation cannot be decoded, no alarm applies. The operation is rejected as
-         * invalid later.
+         * An operation that cannot be decoded is treated as not growing the store. A later step
+         * rejects it as invalid.
          */
         grows_store = apply_op_decode(step->apply, step->command) == MS_RESULT_OK &&
                       ms_op_tree_has_put(&step->apply->tree);
@@ -252,7 +252,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     if (is_corrupt) {
         return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
     }
-    /* no CORRUPT alarm applies, so the active alarm must be NO_SPACE */
+    /* some alarm is active and no CORRUPT alarm applies, which leaves only NO_SPACE */
     return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK;
 }
 

@@ -46,8 +46,9 @@ void apply_times_record(struct apply_times *apply_times, raft_index applied, str
 
     apply_times->clock_ms += gap_ms < APPLY_TIMES_GAP_MAX_MS ? gap_ms : APPLY_TIMES_GAP_MAX_MS;
     /*
-     * Write the sample's time before its log index. If storaged is killed in between, the sample
-     * says that the old index had been applied by the new time, which is still true.
+     * Write the sample's time before its log index. If storaged is killed between the two writes,
+     * the sample pairs the old index with the new time. That is harmless, because the old index had
+     * indeed been applied by that time.
      */
     sample->clock_ms = apply_times->clock_ms;
     sample->applied = applied;

@@ -4,11 +4,11 @@
  *
  * storaged uses these ages to restore its lease timers if it restarts within the same leadership
  * term. Each lease stores the log index of its last renewal, so the age of that index is the time
- * since the renewal. Ages are underestimated by a few percent, so a lease can expire late but never
- * early.
+ * since the renewal. Ages are underestimated by a few percent. The remaining time of a lease is
+ * therefore overestimated, so the lease can expire late but never early.
  *
- * Clients cannot renew leases while storaged is down, so an outage of any length counts as at most
- * APPLY_TIMES_GAP_MAX_MS.
+ * Clients cannot renew leases while storaged is down, so the downtime adds at most
+ * APPLY_TIMES_GAP_MAX_MS to an age, however long it lasts.
  */
 #ifndef METASTORE_STORAGED_APPLY_APPLY_TIMES_H
 #define METASTORE_STORAGED_APPLY_APPLY_TIMES_H
@@ -19,16 +19,16 @@
 #include "common/types.h"
 
 /*
- * Number of levels of samples. The samples in each level are twice as far apart as those in the
- * previous level.
+ * Number of levels of samples. A sample records when a log index was applied. The samples in each
+ * level are twice as far apart as those in the previous level.
  */
 #define APPLY_TIMES_LEVELS        24
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
- * A gap between two calls of apply_times_record() adds at most this much to the age of a lease.
- * Clients cannot renew leases while storaged is down, so that downtime must not make their leases
- * expire.
+ * Maximum time that one gap between two calls of apply_times_record() adds to the age of a lease. A
+ * long gap occurs while storaged is down. Clients cannot renew their leases then, so the gap must
+ * not make the leases expire.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
@@ -46,8 +46,8 @@ struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */
     _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
     /*
-     * Time elapsed so far. A gap, such as a storaged outage, counts as at most
-     * APPLY_TIMES_GAP_MAX_MS.
+     * A clock that advances by the elapsed time at each update. After a long gap between updates,
+     * such as a storaged outage, it advances by only APPLY_TIMES_GAP_MAX_MS.
      */
     _Atomic uint64_t clock_ms;
     uint64_t record_count;
@@ -64,7 +64,7 @@ void apply_times_set_term(struct apply_times *apply_times, raft_term term);
 void apply_times_record(struct apply_times *apply_times, raft_index applied, struct ms_instant now);
 
 /*
- * Returns a lower bound on the time between applying the entry at index and the last
+ * Returns a lower bound on how long ago the entry at `index` was applied, as of the last
  * apply_times_record() call.
  */
 uint64_t apply_times_age_ms(const struct apply_times *apply_times, raft_index index);

@@ -1,7 +1,7 @@
 /*
  * Stores the auth state (common/auth/state.h) in the engine, and authorizes every command before it
- * is executed. A command is authorized here, and not when it is proposed, so that a revocation
- * takes effect at one position in the log on all members.
+ * is executed. Commands are authorized when they are applied, not when they are proposed. As a
+ * result, revoking a permission takes effect at the same log index on all members.
  */
 #include "common/auth/decide.h"
 #include "common/be.h"
@@ -101,7 +101,7 @@ int apply_auth_command(struct apply_step *step)
 
 struct lease_check {
     struct apply_step *step;
-    bool is_committed; /* true if the open engine batch, if any, has no changes yet */
+    bool is_committed; /* true if the engine has no uncommitted changes */
     int status;
 };
 

@@ -118,9 +118,9 @@ static int delete_collected(struct execution *execution, const struct key_batch 
 }
 
 /*
- * Deletes the keys within `bounds` that key_batch selects. The scan sees the state as of the last
- * engine commit. Keys are collected and deleted one buffer at a time, so that memory use is
- * bounded.
+ * Deletes the keys that are within `bounds` and match the filter in key_batch. The scan sees the
+ * state as of the last engine commit. Keys are collected and deleted one buffer at a time, so that
+ * memory use is bounded.
  */
 static int delete_selected(struct execution *execution, struct ms_scan bounds,
                            struct key_batch *key_batch)
@@ -149,8 +149,8 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
 }
 
 /*
- * Deletes the stored keys in a range. There are no new keys to consider, because an operation that
- * both puts a key and deletes a range containing that key is invalid.
+ * Deletes the stored keys in a range. The current operation cannot have added a key to this range,
+ * because an operation is invalid if it both puts a key and deletes a range that contains the key.
  */
 static int delete_range(struct execution *execution, const struct apply_effect *effect,
                         size_t earlier_effects)

@@ -2,8 +2,9 @@
  * History size: tracks how many bytes old MVCC versions occupy, by revision.
  *
  * When a change overwrites or deletes a key, the old version becomes history. That version can be
- * removed once the store is compacted to the revision of the change. Each bucket counts the bytes
- * that became history within a range of revisions.
+ * removed once the store is compacted to the revision of the change. Revisions are grouped into
+ * ranges, and a counter for each range (a bucket) holds the bytes that became history within that
+ * range.
  *
  * The buckets are stored as metadata records in the same engine commit as the changes. They are
  * therefore identical on every node and survive restarts.
@@ -29,7 +30,10 @@
 
 struct history_size_bucket {
     uint64_t revision; /* last revision that the bucket covers */
-    /* size of the key versions that were overwritten or deleted in this bucket's revisions */
+    /*
+     * total size of the key versions that were overwritten or deleted in the revisions that this
+     * bucket covers
+     */
     uint64_t bytes;
 };
 
@@ -68,8 +72,8 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
 void history_size_add(struct history_size *history_size, uint64_t revision, uint64_t bytes);
 
 /*
- * Returns a running total of the MVCC history: its current size plus the bytes that history
- * compaction has removed since startup.
+ * Returns the current size of the MVCC history plus the bytes that history compaction has removed
+ * since startup. This total grows whenever data is overwritten or deleted.
  */
 static inline uint64_t history_size_replaced_bytes(const struct history_size *history_size)
 {

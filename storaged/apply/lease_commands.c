@@ -190,9 +190,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * Base memory limit for sorting the keys of a revoked lease. Keys that do not fit must be found by
- * scanning the store, which takes longer in a larger store. The actual limit therefore adds one
- * byte for each key in the store.
+ * Base memory limit for sorting the keys of a revoked lease. The actual limit is this value plus
+ * one byte for each key in the store. A larger store gets more memory because keys that do not fit
+ * must be found by scanning the store, and that scan takes longer in a larger store.
  */
 #define SORT_BYTES ((size_t)4 << 20)
 
@@ -220,7 +220,8 @@ struct attached_keys {
     size_t capacity_bytes;
     bool failed; /* true if an allocation failed */
     size_t bytes_max;
-    size_t total_count; /* number of keys, whether or not they were copied */
+    /* number of keys attached to the lease, including those that were not copied to `items` */
+    size_t total_count;
     size_t total_bytes; /* memory that a copy of all keys needs */
     size_t lowest_bytes;
     uint8_t lowest[MS_KEY_BYTES_MAX];
@@ -285,7 +286,8 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
         (rc == MS_OK && (old.mod_revision != item->mod_revision || old.sub != item->sub ||
                          old.lease != step->command->lease.lease))) {
         return ms_err_set(step->err, MS_ECORRUPT, 0,
-                          "a key of %u bytes does not match its attachment record for lease %llx",
+                          "a key of %u bytes does not match the record that attaches it to "
+                          "lease %llx",
                           item->key_bytes, (unsigned long long)step->command->lease.lease);
     }
     if (rc == MS_OK) {

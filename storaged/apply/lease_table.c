@@ -328,7 +328,8 @@ static int on_attached(void *ctx, const uint8_t *name, size_t name_bytes, const 
 
     if (name_bytes != LEASE_ATTACHMENT_NAME_BYTES || value_bytes == 0 ||
         value_bytes > MS_KEY_BYTES_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a lease attachment record");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "cannot decode a record that attaches a key to a lease");
     }
     kv.lease = ms_be_get_u64(name + 1);
     kv.mod_revision = ms_be_get_u64(name + 9);

@@ -38,8 +38,8 @@
 #define LEASE_RECORD_FORMAT 1
 
 /*
- * A metadata record attaches each key to its lease. These constants give the size of that record's
- * name, and the offset of the mod revision within the name.
+ * For each key that is attached to a lease, the engine stores one metadata record. These constants
+ * give the size of that record's name, and the offset of the key's mod revision within the name.
  */
 #define LEASE_ATTACHMENT_NAME_BYTES      21
 #define LEASE_ATTACHMENT_REVISION_OFFSET 9
@@ -47,9 +47,13 @@
 /* Maximum number of leases. The limit bounds memory use and startup time. */
 #define LEASES_MAX 1000000
 
-/* A user who was allowed to write all keys of a lease at the given revision of the auth state. */
+/*
+ * A cached permission check: `user` was allowed to write all keys of a lease when the users and
+ * roles were at revision auth_revision.
+ */
 struct lease_writer {
-    uint32_t user; /* 0 if no such user is known */
+    /* the user's ID, or 0 if no user is known to have write access to all the lease's keys */
+    uint32_t user;
     uint32_t auth_revision;
 };
 
@@ -61,7 +65,11 @@ struct lease {
     raft_index renewal_index; /* log index of the grant or the last renewal */
     /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
     bool is_key_owned;
-    struct lease_writer writer; /* a cache that is neither stored nor replicated */
+    /*
+     * caches the last successful permission check for the lease's keys; neither stored nor
+     * replicated
+     */
+    struct lease_writer writer;
 };
 
 struct lease_table;

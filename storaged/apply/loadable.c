@@ -76,9 +76,9 @@ int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot
     }
     apply_destroy(apply);
     /*
-     * This build is already running the state from which the snapshot was taken, so it supports
-     * that state's cluster version. If the snapshot has an unsupported version, the version record
-     * must be corrupt.
+     * Report an unsupported cluster version as corruption. The snapshot was taken from the state
+     * that this build is already running, so an intact version record would name a supported
+     * version.
      */
     return rc == MS_EVERSION
                ? ms_err_set(err, MS_ECORRUPT, 0, "the cluster version record is invalid")

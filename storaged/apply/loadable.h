@@ -1,9 +1,10 @@
 /*
- * Checks that a state machine could be created from the metadata records of an engine snapshot.
+ * Checks that the metadata records in an engine snapshot are valid, so that a state machine can be
+ * created from them.
  *
- * The checks in engine/content_check.h do not look inside the values of those records. They
- * therefore accept a snapshot with a corrupt lease or session record, although no node can start
- * from such a snapshot.
+ * The checks in engine/content_check.h are not enough, because they do not look inside the values
+ * of those records. They accept a snapshot with a corrupt lease or session record, although no node
+ * can start from such a snapshot.
  */
 #ifndef METASTORE_STORAGED_APPLY_LOADABLE_H
 #define METASTORE_STORAGED_APPLY_LOADABLE_H

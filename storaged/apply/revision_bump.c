@@ -12,17 +12,17 @@
 #define EPOCH_MS UINT64_C(1577836800000)
 
 /*
- * Range of the Raft terms that are treated as timestamps. (After a restore from a backup, the first
- * term is a timestamp.) TERM_MIN is the start of 2025. The first revision after a restore is the
- * term times a constant, and TERM_MAX keeps that product from overflowing.
+ * After a restore from a backup, the first Raft term is a timestamp. Terms from TERM_MIN up to
+ * TERM_MAX are treated as such timestamps. TERM_MIN is the start of 2025. TERM_MAX prevents an
+ * overflow when the term is multiplied by a constant to get the first revision after the restore.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
 
 /*
  * One day in milliseconds. A restored node normally uses the current time as its first Raft term.
- * The backup's last term can itself be a timestamp, and can be ahead of the clock. In that case,
- * the node uses the backup's last term plus this amount.
+ * However, the backup's last term can itself be a timestamp that is ahead of this node's clock. The
+ * node's first term is then the backup's last term plus TERM_STEP.
  */
 #define TERM_STEP UINT64_C(86400000)
 
@@ -58,9 +58,9 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
         return next_long_revision(term, revision);
     }
     /*
-     * Use the revision derived from the clock if it exceeds the backup's revision. Otherwise add a
-     * fixed amount to the backup's revision, plus an offset that depends on the clock. The offset
-     * gives two restores of the same backup different revisions.
+     * Use the revision derived from the clock if it exceeds the backup's revision. Otherwise use
+     * the sum of the backup's revision, a fixed amount and an offset that depends on the clock.
+     * Because of that offset, two restores of the same backup get different revisions.
      */
     return next > revision ? next
                            : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;

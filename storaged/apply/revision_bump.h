@@ -38,8 +38,9 @@
 
 /*
  * After a restore from a backup, the revision is set to this factor times the new cluster's first
- * Raft term. That term is a timestamp in milliseconds. The new revision therefore exceeds all
- * earlier ones, as long as the old cluster averaged fewer than this many revisions per millisecond.
+ * Raft term. A restore uses a timestamp in milliseconds as that term. The new revision therefore
+ * exceeds every revision of the old cluster, provided that the old cluster averaged fewer than
+ * REVISION_BUMP_PER_TERM revisions per millisecond.
  */
 #define REVISION_BUMP_PER_TERM      UINT64_C(64)
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
@@ -55,8 +56,9 @@
 
 /*
  * Size of the value of ENGINE_RECORD_RESTORED, the record that marks a restore from a backup. The
- * value holds a term, a format byte and the minimum revision. Old builds without version
- * negotiation wrote only the term. The record's name is just the tag ENGINE_RECORD_RESTORED.
+ * value holds a term, a format byte and the minimum revision. In builds that predate cluster
+ * version negotiation, the value held only the term. The record's name consists of the tag
+ * ENGINE_RECORD_RESTORED alone.
  */
 #define REVISION_BUMP_RECORD_BYTES     17
 #define REVISION_BUMP_OLD_RECORD_BYTES 8
@@ -75,13 +77,16 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /*
- * Returns true if a cluster that is restored at time wall_ms can derive its first revision from the
- * clock. A revision derived in this way is higher than the first revision after any earlier
- * restore. `backup` is the metadata of the backup's state.
+ * A restored cluster normally derives its first revision from the clock, which makes that revision
+ * higher than the first revision after any earlier restore. Returns true if this is possible for a
+ * restore at time wall_ms. `backup` is the store metadata in the backup.
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 
-/* Encodes the value of the ENGINE_RECORD_RESTORED record. */
+/*
+ * Encodes the value of ENGINE_RECORD_RESTORED, the metadata record that marks a state as just
+ * restored from a backup.
+ */
 static inline void revision_bump_encode_record(raft_term last_term, uint64_t min_revision,
                                                uint8_t dst[REVISION_BUMP_RECORD_BYTES])
 {

@@ -15,8 +15,9 @@
 #define CODE_MASK ((1u << CODE_BITS) - 1)
 
 /*
- * CODE_BITS can hold only the result codes below LOW_CODES. A higher code is stored minus
- * LOW_CODES, and is marked with a combination of flags that no outcome has.
+ * Only the result codes below LOW_CODES fit in CODE_BITS bits. For a higher code, code - LOW_CODES
+ * is stored instead. The flags are then set to HIGH_CODE_FLAGS, a combination that never occurs
+ * otherwise.
  */
 #define LOW_CODES       CODE_MASK
 #define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)
@@ -104,7 +105,7 @@ static int copy_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     (void)name;
     if (name_bytes != SESSIONS_NAME_BYTES) {
         return ms_err_set(err, MS_ECORRUPT, 0,
-                          "a response stored in a client session has an invalid record name");
+                          "client session record for a stored response has an invalid name");
     }
     copy->found = true;
     return ms_result_bytes(copy->out, value, value_bytes);
@@ -255,8 +256,8 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     struct session_chunk *chunk = NULL;
     struct session *session;
     /*
-     * the decoded record name; this record holds the result of one operation, so at.number is that
-     * operation's sequence number, not a chunk number
+     * the decoded record name; at.number usually numbers a chunk (a group of outcomes), but this
+     * record holds one operation's result, so at.number is that operation's sequence number
      */
     struct session_chunk_name at;
 

@@ -49,8 +49,9 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
 }
 
 /*
- * Raises the session's watermark, which is the lowest sequence number whose outcome is kept. Drops
- * the chunks of outcomes below the watermark, at most SESSIONS_CHUNKS_MAX of them.
+ * Raises the session's watermark, which is the lowest sequence number whose outcome is kept.
+ * Outcomes are stored in groups, called chunks. Drops at most SESSIONS_CHUNKS_MAX chunks below the
+ * watermark.
  */
 static int raise_watermark(struct sessions *sessions, struct session *session, uint64_t watermark,
                            struct engine *engine, struct ms_err *err)
@@ -203,9 +204,9 @@ static int find_or_allocate(struct sessions *sessions, const struct sessions_ent
         client_session == NULL ? NULL : session_chunk(client_session, number);
 
     /*
-     * Reserve enough space in the list of changed records for the worst case. In that case, another
-     * client's session is evicted, and this session drops all the operation outcomes that it has
-     * stored.
+     * Reserve space in the list of changed records for the worst case, in which two things happen
+     * at once. Another client's session is evicted, and this client's session drops all of its
+     * stored operation outcomes.
      */
     if (reserve_changes(sessions, 2 * SESSIONS_CHUNKS_MAX + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "sessions: out of memory");

@@ -47,8 +47,9 @@
 #define SESSIONS_CHUNK 64
 
 /*
- * Maximum number of chunks per session. A chunk is a record that holds SESSIONS_CHUNK consecutive
- * outcomes. Beyond this limit, the outcomes with the lowest sequence numbers are dropped.
+ * Maximum number of chunks per client session. A chunk is a record that holds the outcomes of
+ * SESSIONS_CHUNK consecutive operations. If a session needs more chunks, the outcomes with the
+ * lowest sequence numbers are dropped.
  */
 #define SESSIONS_CHUNKS_MAX 1024
 
@@ -59,8 +60,9 @@
 #define SESSIONS_MAX 256
 
 /*
- * An operation's encoded result is stored only if it is at most SESSIONS_BODY_MAX bytes. In
- * addition, all stored results of the session must fit in SESSIONS_BODIES_BYTES_MAX.
+ * Size limits on stored results. An operation's encoded result is stored only if it is at most
+ * SESSIONS_BODY_MAX bytes, and if the total size of its client session's stored results would not
+ * exceed SESSIONS_BODIES_BYTES_MAX.
  */
 #define SESSIONS_BODY_MAX         ((size_t)64 * 1024)
 #define SESSIONS_BODIES_BYTES_MAX ((size_t)16 * 1024 * 1024)
@@ -98,7 +100,8 @@ struct sessions_entry {
     raft_index log_index; /* index of the operation's log entry */
     /*
      * The operation's outcome. For a retry, this is the outcome stored by the first execution. For
-     * a new operation, the OUTCOME_BODY_* flags are not included.
+     * a new operation, the outcome lacks the OUTCOME_BODY_* flags, which say whether the encoded
+     * result was stored.
      */
     struct op_outcome outcome;
     const uint8_t *body; /* encoded result of a new operation; borrowed */
@@ -108,7 +111,10 @@ struct sessions_entry {
 enum sessions_lookup {
     SESSIONS_NEW,       /* the operation has not been seen before and must be executed */
     SESSIONS_DUPLICATE, /* already executed: return the stored outcome */
-    /* the outcome is no longer stored, because it was acknowledged or dropped */
+    /*
+     * the operation's outcome is no longer stored, because the client acknowledged it or it was
+     * dropped
+     */
     SESSIONS_FORGOTTEN,
 };
 

@@ -6,7 +6,10 @@
 
 #include "storaged/apply/sessions.h"
 
-/* SESSIONS_CHUNK consecutive outcomes, stored as one metadata record. */
+/*
+ * The outcomes of SESSIONS_CHUNK consecutive operations of one client. They are stored together as
+ * one metadata record.
+ */
 struct session_chunk {
     uint64_t number; /* chunk number: an operation's sequence number divided by SESSIONS_CHUNK */
     raft_index last_index;
@@ -25,8 +28,8 @@ struct session_chunk {
  * One client's session, which stores the outcomes of the client's operations in numbered groups
  * called chunks. The watermark is the lowest sequence number whose outcome is kept.
  *
- * The lowest chunk number is watermark / SESSIONS_CHUNK. The numbers in use span fewer than
- * SESSIONS_CHUNKS_MAX values, so each chunk has its own element of the `chunks` array.
+ * The lowest chunk number is watermark / SESSIONS_CHUNK. The chunk numbers in use span fewer than
+ * SESSIONS_CHUNKS_MAX values, so two chunks never map to the same element of the `chunks` array.
  *
  * The watermark and last_index are saved as part of every stored chunk. A session always has at
  * least one stored chunk. When the session is loaded, both values come from the most recently
@@ -39,8 +42,8 @@ struct session {
     uint64_t newest;   /* highest chunk number in use */
     size_t body_bytes; /* total size of the result bodies stored for this session */
     /*
-     * the stored outcomes, in groups of SESSIONS_CHUNK (chunks); chunk number N is at array index N
-     * % SESSIONS_CHUNKS_MAX
+     * the stored outcomes of the client's operations, in chunks of SESSIONS_CHUNK outcomes each;
+     * chunk number N is at array index N % SESSIONS_CHUNKS_MAX
      */
     struct session_chunk *chunks[SESSIONS_CHUNKS_MAX];
 };
@@ -54,8 +57,8 @@ struct sessions {
     size_t count;
     struct session *list[SESSIONS_MAX]; /* sorted by client id */
     /*
-     * names of the metadata records (chunks of operation outcomes) that the next sessions_flush()
-     * must write or delete
+     * names of the metadata records that the next sessions_flush() must write or delete; each
+     * record holds one chunk of a session's operation outcomes
      */
     struct session_chunk_name *changed;
     size_t changed_count;
@@ -70,7 +73,10 @@ struct session *sessions_get(const struct sessions *sessions, uint64_t client_id
 /* Inserts the session of a client that has none yet. The table must not be full. */
 void sessions_insert(struct sessions *sessions, struct session *session);
 
-/* Returns a pointer to the element of session->chunks that belongs to the given chunk number. */
+/*
+ * Returns a pointer to the element of session->chunks for the chunk with the given number. A chunk
+ * holds the outcomes of a group of consecutive operations.
+ */
 static inline struct session_chunk **session_chunk_ref(struct session *session, uint64_t number)
 {
     return &session->chunks[number % SESSIONS_CHUNKS_MAX];

@@ -1,6 +1,6 @@
 /*
- * Counts the state hashes that the members report in a check for divergence, and stores the latest
- * check in one metadata record.
+ * Tallies the state hashes that the members report when they check for divergence. The latest check
+ * is stored in one metadata record.
  */
 #include "storaged/apply/state_check.h"
 
@@ -22,8 +22,9 @@ static bool agrees(const struct ms_check_member *member, uint64_t hash)
 }
 
 /*
- * Counts the members that reported `hash`. If enough voters agree on that hash, records it in
- * *decision as the correct hash. If a voter reported a different hash, sets decision->has_conflict.
+ * Checks whether `hash` is the correct state hash, by counting the members that reported it. If
+ * enough voters agree on it, records it in *decision. If a voter reported a different hash, sets
+ * decision->has_conflict.
  */
 static void weigh_hash(const struct ms_check *latest, uint64_t hash,
                        struct state_decision *decision)
@@ -193,7 +194,8 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
 
     (void)name;
     if (name_bytes != sizeof(record_name) || !ms_check_length_is_valid(value_bytes)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the state check record");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "cannot decode the stored comparison of the members' state hashes");
     }
     ms_check_decode(value, value_bytes, &check->latest);
     state_check_evaluate(check);

@@ -4,8 +4,9 @@
  *
  * Members report their hashes in log entries, so all reach the same decision at the same index. The
  * decision is conclusive if all voters report the same hash, or if the voters that report it
- * outnumber all other voters. In the second case, a voter that recently received its state as a
- * snapshot (a copy) does not count in favor, because it only repeats the sender's hash.
+ * outnumber all other voters. When the voters disagree, a voter that recently received its state as
+ * a snapshot (a copy) does not count in favor of its hash. Such a voter only repeats the hash of
+ * the snapshot's sender.
  *
  * Two kinds of CORRUPT alarm can follow:
  *
@@ -38,8 +39,8 @@ struct state_decision {
     /* the hash that the majority reported; valid only if is_conclusive is true */
     uint64_t hash;
     /*
-     * number of voters and learners that reported `hash`; a member that recently received its state
-     * as a snapshot is not counted, because it only repeats the sender's hash
+     * number of voters and learners that reported `hash`; excludes a member whose state recently
+     * came from a snapshot, because its hash only repeats that of the snapshot's sender
      */
     size_t agreeing;
 };
@@ -56,8 +57,8 @@ void state_check_evaluate(struct state_check *check);
 void state_check_apply(struct state_check *check, const struct ms_check *command, raft_index index);
 
 /*
- * Returns true if the comparison of state hashes has raised an alarm for member `id`. An id of 0
- * stands for the whole cluster.
+ * Returns true if the comparison of state hashes has raised an alarm for member `id`. Pass an id of
+ * 0 to ask about the cluster-wide alarm.
  */
 bool state_check_has_alarm(const struct state_check *check, node_id id);
 
@@ -69,12 +70,12 @@ bool state_check_has_alarm(const struct state_check *check, node_id id);
 void state_check_disarm(struct state_check *check, node_id id);
 
 /*
- * Returns true if the member's state is suspected to be corrupt, which is the case if the member
+ * Returns true if the member's state is suspected to be corrupt. A member is normally suspect if it
  * has a CORRUPT alarm.
  *
- * The exception is a member that has reported replacing its state with another member's snapshot
- * (MS_CHECK_COPY). That member is presumed to be repaired until the current comparison of the
- * members' state hashes reaches a conclusive decision.
+ * The exception is a member that has replaced its state with another member's snapshot and has
+ * reported this (MS_CHECK_COPY). Despite its alarm, that member is presumed to be repaired. This
+ * lasts until the current comparison of the members' state hashes is conclusive.
  */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 

@@ -1,5 +1,6 @@
 /*
- * The part of managing the key-value state's directories that is the same for all engines.
+ * Manages the directories that hold the key-value state. This file has the code that all engines
+ * share.
  */
 #include "storaged/engine/state_dir.h"
 
@@ -79,7 +80,10 @@ int state_dir_reset(struct state_dir *state_dir, struct engine **out, struct ms_
     }
     (void)state_dir_switch(state_dir, &location);
     if (!state_dir->ops->durable) {
-        /* the previous copy of the key-value state is never reused, so free its memory now */
+        /*
+         * an in-memory engine never reuses the previous copy of the key-value state, so free that
+         * copy now
+         */
         rc = state_dir_remove_unused(state_dir, err);
     }
     return rc == MS_OK ? state_dir_create_engine(state_dir, &location, out, err) : rc;

@@ -122,7 +122,10 @@ uint64_t state_dir_switch(struct state_dir *state_dir, const struct state_locati
  */
 int state_dir_remove(const struct state_dir *state_dir, uint64_t epoch, struct ms_err *err);
 
-/* Returns the number of the directory that holds the key-value state in use. */
+/*
+ * Returns the epoch of the key-value state in use. The epoch is the number in the name of that
+ * state's directory.
+ */
 uint64_t state_dir_epoch(const struct state_dir *state_dir);
 
 /*

@@ -5,9 +5,9 @@
  * a key's versions at or below the compact revision, only the newest is hashed, and only if it is
  * not a tombstone.
  *
- * The export has two phases. The first lists each key with its revisions, and this module then
- * notes which versions are compacted. The second lists the changes, and this module skips those of
- * the compacted versions.
+ * The export first lists each key with its revisions. From that list, this module notes which
+ * versions are compacted. The export then lists the changes, and this module skips each change that
+ * created a compacted version.
  */
 #include "storaged/engine/state_hash.h"
 
@@ -46,8 +46,8 @@ struct hasher {
      */
     struct engine_rev base;
     /*
-     * versions that history compaction has made unreadable; sorted once all keys have been hashed,
-     * before the first change in the history is hashed
+     * Key versions that history compaction has made unreadable. The array is sorted after the keys
+     * are hashed and before the changes in the history are hashed.
      */
     struct engine_rev *dead;
     size_t dead_count;

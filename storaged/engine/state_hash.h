@@ -19,8 +19,8 @@
 #include "storaged/engine/engine.h"
 
 /*
- * Maximum number of key versions that are compacted but not yet physically removed. Hashing fails
- * if the state contains more.
+ * Limit on the key versions that history compaction has made unreadable but that have not been
+ * deleted yet. Hashing fails if the state has more such versions.
  */
 #define STATE_HASH_DEAD_MAX ((size_t)1 << 19)
 
@@ -29,7 +29,7 @@
  * called only once per snapshot. Any thread can call this function. The hash is never 0.
  *
  *   MS_EAGAIN    *cancel became true (cancel may be NULL)
- *   MS_EFULL     physical compaction lags by more than STATE_HASH_DEAD_MAX versions
+ *   MS_EFULL     more than STATE_HASH_DEAD_MAX compacted versions are not yet removed
  *   MS_ECORRUPT  the engine cannot read its own data
  *   other        MS_ENOMEM, or an engine error that does not indicate corruption
  */

@@ -61,8 +61,8 @@ static int decode_chunk(struct append_staging *staging)
 }
 
 /*
- * If an entry raises the cluster version, records the new version in the data directory, so that
- * older builds cannot open the log.
+ * Records the new cluster version in the data directory if an entry raises that version. This keeps
+ * older builds from opening the log.
  *
  * The version is recorded before the entry is written to the log. Waiting until the entry is
  * applied would be too late, because the log could by then contain acknowledged entries that need
@@ -106,8 +106,8 @@ static int stage_append(struct append_staging *staging, struct log_store *store,
             return rc;
         }
         /*
-         * The commit index in the hard state can refer to the message's last entry. Pass the hard
-         * state to the log store only with the last chunk of entries.
+         * Pass the hard state to the log store only with the last chunk of entries, because its
+         * commit index can refer to the message's last entry.
          */
         hard_state =
             staging->entries_left == 0 && append->has_hard_state != 0 ? &append->hard_state : NULL;

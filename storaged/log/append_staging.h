@@ -29,8 +29,9 @@
 typedef bool append_staging_claim(void *ctx, raft_index index, raft_term term);
 
 /*
- * Tracks how much of one message from raftd has been passed to the log store. The caller receives
- * the IPC message into the `message` field, and releases it once `busy` is false again.
+ * Tracks how much of one IPC message from raftd has been passed to the log store. The caller stores
+ * the received message in the `message` field, and releases that message once `busy` is false
+ * again.
  */
 struct append_staging {
     /* Callback that protects a received snapshot from removal. The caller supplies it. */
@@ -58,7 +59,7 @@ void append_staging_begin(struct append_staging *staging, uint64_t *seq);
  * Stages the remaining part of the current message, which means buffering it in the log store for
  * the next sync. Returns:
  *
- *   MS_OK      The whole message is staged (a snapshot is already durable), and busy is false.
+ *   MS_OK      The whole message is staged, and busy is false. A snapshot needs no sync.
  *   MS_EAGAIN  The store must be synced first. Call again after log_store_sync().
  *   MS_EBUSY   The disk is full. Call again when log_store_event_fd() becomes readable.
  *   MS_EPROTO, MS_EINVAL, MS_ERANGE  raftd sent an invalid message.

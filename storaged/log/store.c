@@ -50,7 +50,8 @@ int log_store_check_install(const struct log_store_install *install, size_t stag
 {
     if (staged_bytes > 0) {
         return ms_err_set(err, MS_EBUSY, 0,
-                          "cannot install a snapshot while log entries are staged");
+                          "cannot install a snapshot while log entries are buffered for the "
+                          "next sync");
     }
     if (install->conf_bytes > LOG_STORE_CONF_BYTES_MAX ||
         install->conf_bytes > capacity_bytes / 2) {

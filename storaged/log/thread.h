@@ -5,9 +5,9 @@
  * that are waiting on the link, writes them with a single sync, and sends a single acknowledgment.
  * Other threads continue to apply entries and read the log meanwhile.
  *
- * The owner (the thread that started the log thread) sends requests through one mailbox and
- * receives events through another. A new request or event replaces an older one of the same kind,
- * so the mailboxes cannot overflow.
+ * The log thread has two mailboxes for talking to the thread that started it (the owner). One
+ * carries the owner's requests, and the other carries events back. A new request or event replaces
+ * an older one of the same kind, so the mailboxes cannot overflow.
  */
 #ifndef METASTORE_STORAGED_LOG_THREAD_H
 #define METASTORE_STORAGED_LOG_THREAD_H
@@ -52,9 +52,9 @@ struct log_thread_link {
 };
 
 /*
- * Tells the log thread that a snapshot has become durable. The thread then records the snapshot in
- * the Raft log and compacts the log. It ignores the request if a newer snapshot has been recorded
- * in the meantime.
+ * Tells the log thread that a snapshot has become durable. The thread then writes a snapshot record
+ * to the Raft log and compacts the log. The thread ignores this request if the log already has a
+ * record of a newer snapshot.
  */
 struct log_thread_snapshot_done {
     raft_index snapshot_index;
@@ -65,8 +65,8 @@ struct log_thread_snapshot_done {
 /* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
     /*
-     * If true, pause writes. While the log is low on disk space, waits_for_space applies instead of
-     * this field.
+     * If true, pause writes. This field is ignored while the Raft log is low on disk space.
+     * waits_for_space then decides whether writes pause.
      */
     bool stalls;
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */
@@ -87,7 +87,8 @@ struct log_thread_events {
     bool full;
     struct ms_err full_reason;
     /*
-     * If not 0, the log contains corrupt entries, and compacting it up to this index removes them.
+     * The index up to which the log must be compacted to remove its corrupt entries, or 0 if it has
+     * none.
      */
     raft_index discard_to;
     bool snapshot_recorded; /* True if a log_thread_snapshot_done() request has completed. */
@@ -126,11 +127,14 @@ void log_thread_snapshot_done(struct log_thread *thread,
                               const struct log_thread_snapshot_done *snapshot);
 
 /*
- * Reports that an already applied entry is unreadable, so that the log can discard it. Logs `cause`
- * and asks the log thread to start a new log file with log_store_rotate(). When that is done,
- * log_thread_events.discard_to holds the index up to which the log must be compacted. If the log
- * store cannot recover from this kind of error by discarding entries, does nothing and returns
- * false. Any thread can call this function.
+ * Asks the log to discard an entry that is unreadable but has already been applied. Any thread can
+ * call this function.
+ *
+ * Logs `cause` and asks the log thread to start a new log file with log_store_rotate(). When that
+ * is done, log_thread_events.discard_to holds the index up to which the log must be compacted.
+ *
+ * Does nothing and returns false if the log store cannot recover from this kind of error by
+ * discarding entries.
  */
 bool log_thread_discard_corrupt(struct log_thread *thread, const struct ms_err *cause);
 
@@ -149,8 +153,8 @@ int log_thread_fd(const struct log_thread *thread);
 void log_thread_collect(struct log_thread *thread, struct log_thread_events *out);
 
 /*
- * Makes the messages that raftd has already sent durable, unless the disk is full. Then stops and
- * frees the log thread. Accepts NULL.
+ * Stops and frees the log thread. First, everything that raftd has already sent is made durable,
+ * unless the disk is full. Accepts NULL.
  */
 void log_thread_stop(struct log_thread *thread);
 

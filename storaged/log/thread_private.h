@@ -47,7 +47,8 @@ struct log_thread {
     size_t staged_bytes;
     /* Sequence number of the last message that was completely passed to the log store. */
     uint64_t staged_seq;
-    uint64_t durable_seq; /* Sequence number of the last durable message. */
+    /* Sequence number of the last message from raftd whose contents are durable. */
+    uint64_t durable_seq;
     uint64_t acked_seq;
     enum ms_log_space_level space_level;
     /*

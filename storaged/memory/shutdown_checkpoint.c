@@ -44,9 +44,9 @@
 #define CHUNK_BYTES (UINT64_C(1) << 20)
 
 /*
- * Determines when the time needed to write the shutdown checkpoint is estimated. The write has a
- * time limit. Once 1/ESTIMATE_AFTER_DIVISOR of that limit has passed, the total duration is
- * estimated from the speed so far. The write is abandoned if the estimate exceeds the limit.
+ * Writing the shutdown checkpoint has a time limit. Once 1/ESTIMATE_AFTER_DIVISOR of that limit has
+ * passed, the total duration is estimated from the speed so far. The write is abandoned if the
+ * estimate exceeds the limit.
  */
 #define ESTIMATE_AFTER_DIVISOR 8
 

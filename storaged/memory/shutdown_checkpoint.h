@@ -14,8 +14,8 @@
 #include "common/err.h"
 
 /*
- * The source of a shutdown checkpoint, which is the copy of the memory engine's file that is saved
- * to disk at shutdown.
+ * Describes the file from which a shutdown checkpoint is written. A shutdown checkpoint is a copy
+ * of the memory engine's file that is saved to disk at shutdown.
  */
 struct shutdown_checkpoint_source {
     int fd; /* The engine's file. It must not be modified during the copy. */

@@ -43,7 +43,7 @@ struct memory_space {
     uint64_t reserved_bytes;
     uint64_t used_bytes; /* Upper bound on the bytes in use. Exact after memory_space_measure(). */
     uint64_t wanted_bytes; /* File size that the last memory_space_ensure() call asked for. */
-    /* Number of LMDB commits since the memory usage was last measured. */
+    /* Number of LMDB commits since memory_space_measure() last measured the memory usage. */
     uint32_t unmeasured_commits;
     uint64_t measured_file_bytes; /* File size when the memory usage was last measured. */
     /* True if the file system had no space to preallocate more of the file. */
@@ -85,8 +85,8 @@ void memory_space_committed(struct memory_space *space);
 int memory_space_measure(struct memory_space *space, struct ms_err *err);
 
 /*
- * Charges the file's allocated bytes to `quota` instead of to the previous quota. NULL stands for
- * no quota.
+ * Makes the file's allocated bytes count toward `quota`, and no longer toward the previous quota.
+ * Pass NULL for no quota.
  */
 void memory_space_set_quota(struct memory_space *space, struct memory_quota *quota);
 

@@ -252,8 +252,8 @@ static const char *fallback_reason_for(int rc, int sys_errno)
 }
 
 /*
- * Opens, locks and validates the state directory in `parent`. If another location should be tried,
- * sets *unusable_reason.
+ * Opens, locks and validates the state directory in `parent`. If `parent` is unusable and the
+ * caller should try another location, sets *unusable_reason to the reason.
  */
 static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_options *options,
                    const char *parent, const char **unusable_reason, struct ms_err *err)
@@ -326,8 +326,8 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
 }
 
 /*
- * Returns the reason why the state must be kept in the data directory instead of in shared memory
- * (memory_dir). Returns NULL if there is no such reason.
+ * The state is normally kept in shared memory (memory_dir). If it must be kept in the data
+ * directory instead, returns the reason. Otherwise returns NULL.
  */
 static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                                           const struct memory_state_dir_options *options)
@@ -348,9 +348,9 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
 }
 
 /*
- * Decides whether the state can stay in shared memory. If it can, sets a quota on the engine's
- * files, because they count toward the cgroup's memory limit. If it cannot, removes the state
- * directory that was just opened there and returns MS_ENOSPC.
+ * Decides whether the state can stay in shared memory. If so, sets a quota on the engine's files,
+ * because they count toward the cgroup's memory limit. Otherwise removes the state directory that
+ * was just opened in shared memory, and returns MS_ENOSPC.
  */
 static int settle_in_memory(struct memory_state_dir *dir,
                             const struct memory_state_dir_options *options,
@@ -423,10 +423,10 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
     /*
-     * Skip the shutdown checkpoint if the engine's file had to move from shared memory to disk and
-     * is now mostly unused. The checkpoint is a copy of that file, so it would preserve the file's
-     * size. Without it, the next start rebuilds the state in a smaller file, which might fit in
-     * shared memory again.
+     * Skip the shutdown checkpoint if the engine's file was moved from shared memory to disk and is
+     * now mostly unused space. A checkpoint is a copy of the file, so the file would be just as
+     * large after the next start. Without a checkpoint, the next start rebuilds the state in a
+     * smaller file, which might fit in shared memory again.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
@@ -574,9 +574,9 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * To move the state to disk, storaged saves it in a checkpoint file at shutdown and then
-     * restores it from that file. The disk therefore needs space for the checkpoint as well as for
-     * the state and the Raft log.
+     * The disk needs space for the state, the Raft log and also a checkpoint file. To move the
+     * state to disk, storaged saves the state in that file at shutdown and then restores it from
+     * there.
      */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;

@@ -32,13 +32,15 @@ struct memory_state_dir_options {
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     /*
-     * Limits derived from the cgroup's memory limit, or 0 for no limit. files_bytes_max limits the
-     * total size of the engine's files in tmpfs. data_bytes_max caps the default of --memory-limit.
+     * Two limits that are derived from the cgroup's memory limit. 0 means no limit. files_bytes_max
+     * limits the total size of the engine's files in tmpfs. data_bytes_max is an upper bound on the
+     * default value of --memory-limit.
      */
     uint64_t files_bytes_max;
     uint64_t data_bytes_max;
     /*
-     * True if an earlier recovery attempt showed that the state is too large for files_bytes_max.
+     * True if an earlier recovery attempt showed that the state needs more space in tmpfs than
+     * files_bytes_max allows.
      */
     bool exceeds_memory;
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */
@@ -54,8 +56,8 @@ struct memory_state_dir_options {
  *
  * The state directory is normally in memory_dir. The data directory is used instead if memory_dir
  * has too little space, is not writable, or contains another user's directory of the same name.
- * Once storaged has fallen back to the data directory, it also uses that directory after a restart.
- * Whenever the data directory is used, errors refer to it instead of memory_dir.
+ * After this fallback, storaged keeps using the data directory even after a restart, and error
+ * messages name that directory instead of memory_dir.
  *
  * Returns MS_EBUSY if another process holds the lock, and MS_EIO if an explicitly configured
  * memory_dir is not a directory.

@@ -58,7 +58,9 @@ int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
     } else if (fstat(fd, &opened) != 0 ||
                fstatat(dir_fd, OWNER_FILE, &named, AT_SYMLINK_NOFOLLOW) != 0 ||
                opened.st_ino != named.st_ino) {
-        rc = ms_err_set(err, MS_EAGAIN, 0, "memory directory: " OWNER_FILE " was replaced");
+        rc = ms_err_set(err, MS_EAGAIN, 0,
+                        "memory directory: the file " OWNER_FILE " was replaced while it was being "
+                        "locked");
     }
     if (rc != MS_OK) {
         (void)close(fd);

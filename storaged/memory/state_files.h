@@ -34,10 +34,10 @@ int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err);
 int state_files_remove(int base_fd, int dir_fd, const char *name, struct ms_err *err);
 
 /*
- * Removes abandoned state directories of the current user. A directory is abandoned if its node is
- * not running and its data directory no longer exists. A directory without an owner file is
- * skipped, because another process may still be creating it. Errors are ignored, because a leftover
- * directory only wastes space.
+ * Removes the current user's abandoned state directories. A state directory is abandoned if its
+ * node is not running and that node's data directory no longer exists. A state directory without an
+ * owner file is skipped, because another process may still be creating it. Errors are ignored,
+ * because a leftover directory only wastes space.
  */
 void state_files_remove_leftovers(int parent_fd, const char *own_name);
 

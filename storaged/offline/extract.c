@@ -96,7 +96,8 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
 }
 
 /*
- * Writes a backup that consists of the state stored at `path` and the log entries after that state.
+ * Writes a backup that consists of the state stored at `path` and the log entries that this state
+ * has not applied yet.
  */
 static int write_state(struct extract *extract, const char *path, struct ms_err *err)
 {

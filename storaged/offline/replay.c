@@ -130,10 +130,10 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * Only one kind of empty entry changes the revision: the first entry after a restore. The
-         * cluster that was backed up must therefore itself have been restored from a backup. When
-         * the replayed state is exported, the revisions up to this entry keep their numbers, and
-         * only later revisions are shifted.
+         * This entry marks an earlier restore of the cluster that was backed up: the only empty
+         * entry that changes the revision is the first entry after a restore. Remember its
+         * revision. When the replayed state is exported, revisions up to this one keep their
+         * numbers, and only later revisions are shifted.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -6,8 +6,8 @@
  * the old cluster, because a transaction condition can refer to the revision of an earlier entry.
  *
  * Some of the entries may never have been committed, so the old cluster may have used their
- * revisions for other writes. replay_export() therefore shifts these revisions into an unused
- * range, keeping their order (storaged/apply/revision_bump.h).
+ * revisions for other writes. The second step, replay_export(), therefore shifts these revisions
+ * into an unused range, keeping their order (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.
@@ -30,8 +30,9 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
                   struct ms_err *err);
 
 /*
- * Finishes loading the state. info is the backup's header. Sets *suffix to a sink for a second pass
- * over the backup. That sink applies the log suffix records and ignores all other items.
+ * Finishes loading the state, and prepares to apply the log suffix (the log entries stored in the
+ * backup). `info` is the backup's header. Sets *suffix to the sink to use for a second pass over
+ * the backup. That sink applies the log entries and ignores everything else in the backup.
  */
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
                         struct engine_sink *suffix, struct ms_err *err);

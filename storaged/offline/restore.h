@@ -3,8 +3,8 @@
  *
  * A backup is a snapshot (snapshot/format.h). The restored node has a log that begins immediately
  * after that snapshot. The node has the same keys, history, revision and stored operation results
- * as the backup, but a new cluster membership. Nodes restored from the same file with the same
- * membership get the same cluster ID, which differs from the old cluster's ID.
+ * as the backup, but a new cluster membership. It also gets a new cluster ID. All nodes that are
+ * restored from the same file with the same membership get the same new ID.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
 #define METASTORE_STORAGED_OFFLINE_RESTORE_H
@@ -28,9 +28,13 @@ struct restore_options {
     const struct ms_config *config;
     /* Membership of the new cluster. The cluster ID in this struct is ignored. */
     const struct ms_conf_state *conf;
-    /* A string that gives different IDs to clusters restored from the same backup. May be "". */
+    /*
+     * A string that is hashed into the new cluster ID. Clusters restored from the same backup get
+     * different IDs if their tokens differ. May be "".
+     */
     const char *token;
-    uint64_t min_revision; /* The new cluster's revisions are above this one. May be 0. */
+    /* All revisions that the new cluster assigns are higher than this value. May be 0. */
+    uint64_t min_revision;
     /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.

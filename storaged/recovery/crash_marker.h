@@ -19,8 +19,8 @@
 int crash_marker_install(int marker_fd, struct ms_err *err);
 
 /*
- * Writes the crash marker now, to the descriptor given to crash_marker_install(), so that the state
- * is never reused. Returns MS_EIO on failure.
+ * Writes the crash marker now, so that the next storaged does not reuse the memory engine's file.
+ * The marker goes to the descriptor given to crash_marker_install(). Returns MS_EIO on failure.
  */
 int crash_marker_set(struct ms_err *err);
 

@@ -2,9 +2,9 @@
  * A placeholder is an empty state that stands in for a corrupt state during a repair.
  *
  * A member under repair (quarantine.h) must keep applying entries to take part in Raft, but it
- * cannot apply them to an unreadable state. It applies them to the placeholder instead. The
- * placeholder has the corrupt state's applied index, membership and cluster version, but no data.
- * Clients are never served from it.
+ * cannot apply them to an unreadable state. The member applies the entries to the placeholder
+ * instead. The placeholder has the corrupt state's applied index, membership and cluster version,
+ * but no data. Clients are never served from it.
  *
  * With RocksDB, the placeholder has its own directory. With the memory engine, each startup builds
  * the placeholder from the header of the corrupt snapshot. In both cases, the corrupt data stays in
@@ -22,16 +22,16 @@
 #include "storaged/recovery/quarantine.h"
 
 /*
- * Fills *out with the information about the corrupt engine that placeholder_begin() needs. If the
+ * Collects in *out the information that placeholder_begin() needs from the corrupt engine. If the
  * engine's membership cannot be read, the membership in *out is left empty.
  */
 void placeholder_describe(struct engine *corrupt, uint32_t cluster_version,
                           struct engine_snapshot_info *out);
 
 /*
- * Creates an empty stand-in (a placeholder) for the corrupt state that the `corrupt` argument
- * describes. Records the placeholder in the quarantine file and logs the outcome. `cause` describes
- * the corruption.
+ * Creates a placeholder: an empty state that stands in for a corrupt state during its repair.
+ * `corrupt` describes the corrupt state. Records the placeholder in the quarantine file, which
+ * tracks the repair, and logs the outcome. `cause` describes the corruption.
  *
  * Returns false if no repair is possible. That is the case if the cluster version is 1, there is no
  * other voter, the corrupt state is itself a placeholder, or the disk fails.

@@ -42,8 +42,8 @@ struct quarantine {
     raft_index index;
     raft_term term;
     /*
-     * True if the state came from another member's snapshot and no state check has confirmed it
-     * yet. The file NODE_FILE_COPIED exists in that case.
+     * True if the state came from another member's snapshot, and no comparison of the members'
+     * state hashes has confirmed it yet. The file NODE_FILE_COPIED exists in that case.
      */
     bool is_copy;
 };
@@ -59,13 +59,17 @@ int quarantine_load(const struct ms_config *config, struct quarantine *out, stru
 int quarantine_store(const struct ms_config *config, const struct quarantine *quarantine,
                      struct ms_err *err);
 
-/* Durably ends the quarantine, once the state is rebuilt. Returns MS_ENOSPC or MS_EIO. */
+/*
+ * Durably records that this member's state is no longer diverged. Call this once the state is
+ * rebuilt. Returns MS_ENOSPC or MS_EIO on failure.
+ */
 int quarantine_end(const struct ms_config *config, struct quarantine *quarantine,
                    struct ms_err *err);
 
 /*
- * Durably records whether the state was copied from another member and has not yet been confirmed
- * by a state check. Returns MS_ENOSPC or MS_EIO on failure.
+ * Durably records whether the state is an unconfirmed copy. The state is such a copy if it came
+ * from another member and no comparison of state hashes (state check) has confirmed it yet. Returns
+ * MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_err *err);
 
@@ -75,16 +79,16 @@ int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
 
 /*
- * Creates or empties NODE_DIR_DIVERGED. That directory holds a copy of this member's state from the
- * last time that it differed from the other members' state. May be called from any thread. Returns
- * MS_ENOSPC or MS_EIO on failure.
+ * Creates or empties NODE_DIR_DIVERGED. When this member's state differs from that of the other
+ * members, a copy of it is saved in that directory. Only the latest copy is kept. May be called
+ * from any thread. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err);
 
 /*
- * Writes a state to NODE_DIR_DIVERGED as a snapshot file. May be called from any thread. Returns
- * MS_EAGAIN if *cancel became true, MS_ENOSPC if the file would take space that the repair needs,
- * or an error of the engine or the disk.
+ * Saves this member's diverged state as a snapshot file in the directory NODE_DIR_DIVERGED. May be
+ * called from any thread. Returns MS_EAGAIN if *cancel became true, and MS_ENOSPC if the file would
+ * take disk space that is needed to repair the member. Engine and disk errors are passed on.
  */
 int quarantine_keep_state(const struct ms_config *config, const struct engine *engine,
                           struct engine_snapshot *snapshot, uint64_t state_bytes,
@@ -98,9 +102,9 @@ int quarantine_keep_file(const struct ms_config *config, const struct snapshot_f
                          struct ms_err *err);
 
 /*
- * Moves the databases of a closed on-disk engine to NODE_DIR_DIVERGED, the directory that keeps a
- * diverged state for the operator. If an earlier attempt has already saved data there, deletes the
- * engine's databases instead. Returns MS_ENOSPC or MS_EIO on failure.
+ * Saves a diverged state for the operator, by moving the databases of a closed on-disk engine to
+ * the directory NODE_DIR_DIVERGED. If that directory already holds data from an earlier attempt,
+ * deletes the engine's databases instead. Returns MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_move_state(const struct ms_config *config, struct ms_err *err);
 

@@ -3,9 +3,9 @@
  *
  * Export reads everything from one read view, which later writes do not affect.
  *
- * Installation turns each change into a version row and a history row. A snapshot also lists the
- * revisions of each key. Those lists only repeat information from the changes, so they are
- * validated but not stored.
+ * Installation stores each change as two rows, one in the `versions` column family and one in the
+ * `history` column family. A snapshot also lists the revisions of each key. Those lists only repeat
+ * information from the changes, so they are validated but not stored.
  */
 #include <assert.h>
 #include <stdlib.h>

@@ -22,8 +22,7 @@
 
 /*
  * A large batch is written in parts of this size. The parts must be small, because RocksDB can hold
- * many of them in memory at once. During an iteration or compaction, it can hold one part per SST
- * file.
+ * many of them in memory at once: an iteration or a compaction can hold one part for each SST file.
  */
 #define PART_BYTES ((size_t)64 << 10)
 
@@ -43,7 +42,8 @@ bool rocks_engine_needs_staging(const struct rocks_engine *engine,
 {
     /*
      * Never split a batch into parts if the disk is read-only (in_overlay). Splitting saves memory
-     * only if the parts can be flushed to disk. Without flushes, it would increase memory use.
+     * only if the parts can be flushed to disk. On a read-only disk, the parts would stay in
+     * memory, so splitting would increase memory use.
      */
     return size->touches_keys_once && !engine->in_overlay &&
            COPIES * size->bytes + OPERATION_BYTES * size->operations > engine->batch_bytes_max;
@@ -137,8 +137,8 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
                              sizeof(end));
     engine->meta.is_publishing = false;
     /*
-     * This write deletes the saved parts of the large batch. Their disk space is freed by the next
-     * flush, which compacts the meta column family.
+     * This write deletes the saved parts of the large batch (see the top of this file). The next
+     * flush frees their disk space, because it also compacts the meta column family.
      */
     return rocks_engine_write_batch(engine, err);
 }

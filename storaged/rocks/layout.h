@@ -78,8 +78,8 @@ struct rocks_layout_meta {
     uint64_t compacted_to;
     bool complete;
     /*
-     * True if this commit was too large for one RocksDB write and was split into parts, some of
-     * which may not have been executed yet (see engine_staging.c).
+     * True if this commit may be only partly written. This happens if it was too large for one
+     * RocksDB write and was split into parts (see engine_staging.c).
      */
     bool is_publishing;
 };

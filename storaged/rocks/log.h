@@ -25,7 +25,10 @@ struct rocks_log_options {
     /* Upper limit on the size of the block cache and of each write buffer, or 0 for no limit. */
     uint64_t buffer_bytes_max;
     unsigned background_jobs; /* Maximum number of concurrent flushes and compactions. */
-    /* If true, nothing is modified, and the log store reports that it is out of disk space. */
+    /*
+     * If true, the log is opened read-only. Nothing is modified, and the log store behaves as if it
+     * were out of disk space.
+     */
     bool read_only;
 };
 

@@ -17,7 +17,10 @@ struct rocks_state_dir {
 
 static void rocks_state_dir_close(struct state_dir *base, bool stopped)
 {
-    /* `stopped` is ignored, because the database files are always kept for the next startup. */
+    /*
+     * The `stopped` argument (true in a graceful shutdown) is ignored, because the database files
+     * are always kept for the next startup.
+     */
     (void)stopped;
     (void)close(base->dir_fd);
     free(base);

@@ -110,8 +110,8 @@ static bool begins_write(const struct log_bytes *log, size_t at)
 }
 
 /*
- * Searches the rest of the block after offset `at`. Returns true if it contains a valid record that
- * is the first or only record of a write.
+ * Returns true if another write begins in the rest of the block, after offset `at`. A write begins
+ * with a valid record that is its first or only record.
  */
 static bool begins_in_block(const struct log_bytes *log, size_t at)
 {
@@ -161,8 +161,8 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
         return true;
     }
     /*
-     * Search for a write that starts after the invalid record. If there is one, the file is corrupt
-     * rather than torn.
+     * Search for a write that starts after the invalid record. A torn write can only be the last
+     * write in the file. If a later write exists, the file is therefore corrupt.
      *
      * In the current block, try every offset, because the invalid record's length field may be
      * wrong. Each later block is known to start with a record.

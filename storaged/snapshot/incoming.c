@@ -14,11 +14,11 @@
 #include "storaged/snapshot/receiver.h"
 
 /*
- * State for receiving snapshots. A transfer is active from the arrival of SNAP_RECEIVE until the
- * final SNAP_PROGRESS is sent or the transfer is canceled.
+ * State for receiving snapshots. A transfer becomes active when SNAP_RECEIVE arrives. It ends when
+ * the final SNAP_PROGRESS is sent, or when it is canceled.
  *
- * The receiver thread of a canceled transfer can take some time to exit. The next transfer waits
- * for that exit, so that two threads never write to the same file.
+ * After a transfer is canceled, its receiver thread can take some time to exit. The next transfer
+ * waits for that thread, so that two threads never write to the same file.
  */
 struct snapshot_incoming {
     struct received_files *files; /* borrowed */
@@ -167,7 +167,10 @@ void snapshot_incoming_write(struct snapshot_incoming *in, const struct ms_snap_
 
     if (!in->active || message->transfer != in->transfer.transfer || in->progress.status != MS_OK ||
         in->progress.complete != 0) {
-        /* Ignore the data. raftd sent it before learning that the snapshot transfer had ended. */
+        /*
+         * Ignore the data, because the snapshot transfer has ended. raftd did not know that yet
+         * when it sent the data.
+         */
         return;
     }
     if (!in->begun || in->receiver == NULL || message->offset != in->next_offset ||
@@ -217,7 +220,7 @@ int snapshot_incoming_send_progress(struct snapshot_incoming *in, struct ms_link
         rc = ms_link_send(link, MS_IPC_SNAP_PROGRESS, &in->progress);
         in->due = rc != MS_OK;
     }
-    /* The transfer ends once its final status has been sent. */
+    /* End the transfer if the status that was sent is final, that is, an error or completion. */
     if (rc == MS_OK && (in->progress.status != MS_OK || in->progress.complete != 0)) {
         in->active = false;
     }

@@ -2,7 +2,8 @@
  * Handles raftd's IPC messages for a snapshot arriving from the leader, and reports progress back.
  *
  * Only one transfer is active at a time. This module tracks that transfer and validates raftd's
- * messages, while snapshot_receiver writes the data. Call all functions on the owner thread.
+ * messages, while snapshot_receiver writes the data. Call all functions on the thread that owns
+ * this module's state.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_INCOMING_H
 #define METASTORE_STORAGED_SNAPSHOT_INCOMING_H

@@ -27,8 +27,8 @@
 /*
  * Prepares the header *info for a backup that includes unapplied log entries.
  *
- * If the node has applied nothing, *info records the first log entry as applied anyway. That is
- * safe, because it is a leader's initial entry, which does not change the store.
+ * If the node has applied nothing, this function marks the first log entry as applied in *info.
+ * That is safe, because that entry is a leader's initial entry and does not change the store.
  *
  * If an unapplied entry raises the cluster version, info->cluster_version is raised too, so that an
  * older release rejects the backup.
@@ -40,12 +40,11 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
                              struct ms_err *err);
 
 /*
- * Writes the durable log entries that follow the applied index in *info to sink. Prepare *info with
- * snapshot_log_suffix_base() first. May be called from any thread.
+ * Writes to `sink` the durable log entries that come after the applied index recorded in *info.
+ * Prepare *info with snapshot_log_suffix_base() first. May be called from any thread.
  *
- * Returns MS_EAGAIN if a leader overwrote the end of the log during the call. Also returns
- * MS_EAGAIN if an entry needs a higher cluster version than *info states. Errors from the log and
- * the sink are passed on.
+ * Returns MS_EAGAIN if a leader overwrote the end of the log during the call, or if an entry needs
+ * a higher cluster version than the one in *info. Also returns any error from the log or the sink.
  */
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
                               const struct engine_sink *sink, struct ms_err *err);

@@ -183,8 +183,9 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
         /*
-         * The file cannot be opened. Return true even though it is not verified, so that the caller
-         * stops waiting. The caller reports the error when it fails to open the file itself.
+         * The file cannot be opened, so it cannot be verified. Return true anyway, so that the
+         * caller stops waiting. The caller's own attempt to open the file will then fail, and the
+         * caller reports that error.
          */
         return true;
     }

@@ -101,8 +101,8 @@ static bool try_complete(const struct snapshot_requests *requests,
 
     if (req->with_log) {
         /*
-         * This request is for a backup that includes the unapplied log entries, which a regular
-         * snapshot file does not contain.
+         * No regular snapshot file can satisfy this request. The request asks for a backup that
+         * includes the unapplied log entries, and regular snapshot files do not contain them.
          */
         return false;
     }

@@ -71,17 +71,18 @@ void snapshot_requests_add(struct snapshot_requests *requests,
 
 /*
  * Completes the requests that the newest snapshot satisfies. newest->index is 0 if there is no
- * snapshot. Fails each request whose minimum index was not applied before its deadline. Returns
- * true if a new snapshot should be created now for the remaining requests.
+ * snapshot. A request fails if its deadline passes before the log is applied up to its minimum
+ * index. Returns true if a new snapshot should be created now for the remaining requests.
  */
 bool snapshot_requests_run(struct snapshot_requests *requests, const struct snapshot_files *files,
                            const struct snapshot_file *newest, raft_index applied,
                            struct ms_instant now);
 
 /*
- * Returns true if there are requests for a backup that includes unapplied log entries, and sets the
- * `begun` flag of all those requests. After a true result, the caller must start the backup and
- * pass its outcome to snapshot_requests_complete_backup() or snapshot_requests_fail().
+ * Returns true if any request asks for a backup that includes unapplied log entries. Sets the
+ * `begun` flag of every such request. If the result is true, the caller must start the backup. It
+ * must later pass the backup's outcome to snapshot_requests_complete_backup() or
+ * snapshot_requests_fail().
  */
 bool snapshot_requests_begin_backup(struct snapshot_requests *requests);
 

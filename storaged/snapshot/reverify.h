@@ -3,8 +3,8 @@
  *
  * The report alone is not trusted, because the real cause can be the peer's own memory, disk or
  * software version. This module reads the whole local file on a background thread, and the node
- * acts only on that result. One snapshot is verified at a time. Further reports about the snapshot
- * that last passed verification are ignored.
+ * acts only on that result. One snapshot is verified at a time. The module remembers the last
+ * snapshot that passed verification, and ignores further reports about that snapshot.
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
 #define METASTORE_STORAGED_SNAPSHOT_REVERIFY_H
@@ -35,8 +35,9 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
                              int fd);
 
 /*
- * Returns true if this snapshot has passed verification. A true result is returned only once per
- * verification, because the file could become corrupt before its next use.
+ * Returns true if this snapshot has passed verification. The call consumes that result, so the
+ * snapshot must be verified again before its next use. The file could become corrupt in the
+ * meantime.
  */
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify,
                                   const struct snapshot_file *file);

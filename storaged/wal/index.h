@@ -31,10 +31,13 @@ struct wal_conf_location {
 };
 
 /*
- * In-memory index of the batches in one segment. Each element of `locations` holds a batch's block
- * number and its lowest log index (`lowest`). Both values are strictly ascending, because a batch
- * is dropped once all its entries are overwritten. To find an entry, take the batches whose
- * `lowest` does not exceed the entry's index. The entry is in the newest of them.
+ * In-memory index of the batches in one segment.
+ *
+ * Each element of `locations` holds a batch's block number and the lowest log index in that batch
+ * (`lowest`). A batch is dropped from `locations` once all its entries are overwritten, so both
+ * values are strictly ascending.
+ *
+ * The entry at log index i is in the newest batch with `lowest` <= i.
  */
 struct wal_index {
     struct wal_batch_location *locations;
@@ -49,7 +52,7 @@ struct wal_index {
     size_t conf_capacity;
 };
 
-/* Summary of the entries and configurations in one batch. */
+/* Summary of the log entries and cluster configurations in one WAL batch. */
 struct wal_summary {
     raft_index lowest; /* Lowest entry index, or 0 if the batch has no entries. */
     uint64_t entries;
@@ -58,9 +61,9 @@ struct wal_summary {
 };
 
 /*
- * Adds `count` entries, starting at log index `first`, to the summary. They overwrite any earlier
- * entries from `first` onward, so the configurations of those earlier entries are dropped from the
- * summary.
+ * Adds `count` entries, starting at log index `first`, to the summary. The new entries overwrite
+ * any existing entries from `first` onward. Cluster configurations that belong to overwritten
+ * entries are dropped from the summary.
  */
 void wal_summary_add_entries(struct wal_summary *summary, raft_index first, uint64_t count);
 

@@ -29,9 +29,10 @@ struct wal_prealloc {
     int event_fd;
 
     /*
-     * `lock` protects the fields from here to `stop`. `ready` lists the ready_count segments that
-     * are prepared but not yet in use. Their sequence numbers are consecutive and end at
-     * next_sequence - 1.
+     * `lock` protects the fields from here to `stop`.
+     *
+     * `ready` lists the segments that are prepared but not yet in use. There are ready_count of
+     * them. Their sequence numbers are consecutive and end at next_sequence - 1.
      */
     struct wal_header ready[WAL_PREALLOC_READY_MAX];
     size_t ready_count;
@@ -137,8 +138,8 @@ struct prealloc_task {
  * Checks that enough disk space is free for other files, such as snapshots, and for a new segment
  * if the task needs one.
  *
- * If space is short, deletes the old segment files that were kept for recycling. If the task needs
- * a new segment, one of those files is kept for that purpose. Returns MS_ENOSPC if space is still
+ * If space is short, frees some by deleting the old segment files that were waiting to be reused.
+ * One of those files is spared if the task needs a new segment. Returns MS_ENOSPC if space is still
  * short.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
@@ -252,8 +253,8 @@ static struct prealloc_task prealloc_next_task(const struct wal_prealloc *preall
 }
 
 /*
- * Runs one iteration of the preallocation thread without holding the lock. Makes the result visible
- * to other threads and returns that result.
+ * Runs one iteration of the preallocation thread. The lock is not held during this work. Returns
+ * the iteration's status, and also makes that status visible to other threads.
  */
 static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_task *task)
 {
@@ -267,8 +268,8 @@ static int prealloc_work(struct wal_prealloc *prealloc, const struct prealloc_ta
         rc = prealloc_create_segment(prealloc, task->sequence, &err);
     } else if (task->needs_segment && prealloc->retired_count > 0) {
         /*
-         * Create the segment even though disk space is low, because recycling a file needs no
-         * additional space.
+         * Create the segment even though disk space is low. The file of an old segment is available
+         * for recycling, so no additional space is needed.
          */
         (void)prealloc_create_segment(prealloc, task->sequence, NULL);
     }

@@ -1,9 +1,10 @@
 /*
  * Segment preallocation: a background thread that prepares WAL segments before they are needed.
  *
- * Creating a segment means writing the whole file once, and appends must not wait for that. The log
- * writer takes segments that are ready and releases compacted segments for recycling. The log
- * reports low disk space while segments cannot be prepared or free space is below the reserve.
+ * Creating a segment means writing the whole file once, which is too slow to do during an append.
+ * The log writer therefore takes its segments from this thread, and gives compacted segments back
+ * to it for reuse. The log reports low disk space while segments cannot be prepared or free space
+ * is below the reserve.
  */
 #ifndef METASTORE_STORAGED_WAL_PREALLOC_H
 #define METASTORE_STORAGED_WAL_PREALLOC_H

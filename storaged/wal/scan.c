@@ -134,9 +134,10 @@ static int scan_is_torn(struct wal_window *window, const struct wal_header *segm
     rc = wal_window_get(window, offset, WAL_BLOCK_BYTES, &block, err);
     if (rc == MS_OK) {
         /*
-         * Check for a torn write. In a new file, any nonzero byte indicates a torn write. A
-         * recycled file is full of stale data, so there the only sign is a batch header that
-         * belongs to this segment. A file that is too short also counts as torn.
+         * Check for a torn write. In a new file, any nonzero byte here indicates one. A recycled
+         * file is full of stale data, so nonzero bytes prove nothing. In such a file, only a batch
+         * header that belongs to this segment indicates a torn write. A file that is too short also
+         * counts as torn.
          */
         *torn = wal_batch_peek(block, segment, &number, &len_bytes) ||
                 (!segment->recycled && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||

@@ -117,9 +117,9 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         return DISK_IO_ERROR(err, "cannot create %s", name);
     }
     /*
-     * Make the recycled file's temporary name durable before writing the new header. Otherwise,
-     * after a crash, the file could have its old segment name but the new header. Recovery would
-     * report that mismatch as corruption.
+     * Make the recycled file's temporary name durable before writing the new header. Otherwise a
+     * crash could undo the rename, which would leave a file with its old segment name but the new
+     * header. Recovery would report that mismatch as corruption.
      */
     if (recycle != NULL && disk->io->sync(disk->io->ctx, disk->dir_fd) != 0) {
         rc = DISK_IO_ERROR(err, "cannot sync the directory of %s", name);

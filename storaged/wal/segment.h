@@ -43,8 +43,8 @@ bool wal_segment_name_parse(const char *name, uint64_t *sequence);
 bool wal_segment_is_temporary(const char *name);
 
 /*
- * Creates a segment by reusing the obsolete segment file named `recycle`. If `recycle` is NULL,
- * creates a new zero-filled file instead. On success, the file and its name are durable. On
+ * Creates a segment. If `recycle` names an obsolete segment file, that file is reused. If `recycle`
+ * is NULL, a new zero-filled file is created. On success, the file and its name are durable. On
  * failure, no new file remains. Returns MS_ENOSPC if the disk is full.
  */
 int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const char *recycle,

@@ -76,7 +76,10 @@ static int list_directory(struct wal_segment_list *list, const char *path, struc
     return rc;
 }
 
-/* Reads the segment's checkpoint record and sets file->used if the record is present. */
+/*
+ * Reads the checkpoint record at the start of the segment. If that record is present, the segment
+ * has been written to, and the function sets file->used.
+ */
 static int read_checkpoint(struct wal_segment_file *file, struct wal_window *window,
                            struct ms_err *err)
 {

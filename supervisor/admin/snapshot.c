@@ -100,7 +100,7 @@ static void reject_without_leader(struct client *client)
 
 void admin_snapshot_expire(struct client *client)
 {
-    /* Only the SNAPSHOT_INDEX stage of a backup has a deadline. */
+    /* A backup has a deadline only while it waits for the read index from raftd. */
     assert(client->snapshot.stage == SNAPSHOT_INDEX);
     reject_without_leader(client);
 }

@@ -14,7 +14,10 @@
 #define PASSWORD_OPTIONS   (OPTIONS_DATA | OPTION(NEW_PASSWORD) | OPTION(INTERACTIVE))
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
 
-/* Accept any number of arguments for an admin command, because the node validates the arguments. */
+/*
+ * Defines the table row of an admin command. The row ignores `min` and `max` and accepts any number
+ * of arguments, because the node validates the arguments.
+ */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                         \

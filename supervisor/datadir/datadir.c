@@ -52,8 +52,8 @@ struct identity {
 };
 
 /*
- * Syncs a directory. Does nothing if opening the directory fails with EACCES. Such a directory
- * needs no sync, because it is not new: this program can read every directory that it creates.
+ * Syncs a directory. Does nothing if opening the directory fails with EACCES. This program can read
+ * every directory that it creates, so an unreadable directory existed before and needs no sync.
  */
 int datadir_sync(const char *path, struct ms_err *err)
 {

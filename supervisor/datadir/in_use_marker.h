@@ -2,8 +2,8 @@
  * In-use marker: the line "used = yes" in the identity file, which records that this node has
  * applied log entries.
  *
- * The marker shows whether an empty Raft log means data loss. With the marker, it does. Without the
- * marker, an empty log is normal: a joining node can wait a long time for its first entry.
+ * If a node has the marker and its Raft log is empty, the node has lost data. Without the marker,
+ * an empty log is normal, because a joining node can wait a long time for its first entry.
  *
  * The marker is written in libuv's thread pool, so that a slow fsync does not block the event loop.
  */
@@ -51,16 +51,18 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
                         const struct ms_config *config);
 
 /*
- * Starts writing the in-use marker in the background. The marker records in the identity file that
- * this node has applied log entries, so call this function once that is true. Does nothing if the
- * marker is already written or being written. Never blocks. Sets datadir->was_used when the marker
- * is durable. A failure is logged once, and the next call retries.
+ * Starts writing the in-use marker in the background, and never blocks. The marker is a record in
+ * the identity file that says that this node has applied log entries. Call this function once the
+ * node has done so.
+ *
+ * Does nothing if the marker is already written or being written. Sets datadir->was_used when the
+ * marker is durable. A failure is logged once, and the next call retries.
  */
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Finishes writing the in-use marker at shutdown. Call this after the event loop has stopped. Set
- * `due` if the node has applied entries.
+ * Finishes writing the in-use marker at shutdown. Call this after the event loop has stopped. Pass
+ * true for `due` if the node has applied log entries, which is what the marker records.
  *
  * Waits for any background write. If `due` is set and the marker is still missing, writes it
  * synchronously and logs any failure.

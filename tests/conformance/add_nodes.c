@@ -80,8 +80,8 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
         plan_read_only(world, &plan->options, value);
     } else if (strcmp(key, "content") == 0) {
         /*
-         * The option's value is the state machine's initial content. It is ignored, because a
-         * script never prints that content.
+         * The "content" option gives the state machine's initial content. Its value is ignored,
+         * because a script never prints that content.
          */
         plan->bootstrap = true;
     } else if (plan_flag(world, &plan->options, key, value)) {
@@ -90,7 +90,7 @@ static void plan_value(struct world *world, struct node_plan *plan, const char *
         world_break(world, "unknown option or not a number: %s=%s", key, value);
     } else if (strcmp(key, "index") == 0) {
         plan->index = number;
-        plan->bootstrap |= number > 0; /* index=0 does not request a bootstrap. */
+        plan->bootstrap |= number > 0; /* Only a nonzero index requests a bootstrap. */
     } else if (strcmp(key, "inflight") == 0 && number > 0 && number <= INFLIGHT_DEFAULT) {
         plan->options.max_inflight_messages = (uint32_t)number;
     } else if (strcmp(key, "max-committed-size-per-ready") == 0) {

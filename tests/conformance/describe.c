@@ -210,8 +210,9 @@ void describe_message(struct buffer *out, const char *indent, const struct raft_
         buffer_add(out, " Rejected (Hint: %" PRIu64 ")", message->reject_hint);
     }
     /*
-     * Print the commit index, except in a vote message (where commit_term is set). The scripts'
-     * expected output comes from etcd-io/raft, whose vote messages carry no commit index.
+     * Print the commit index, unless this is a vote message. Vote messages are recognized by their
+     * nonzero commit_term. They are an exception because the scripts' expected output comes from
+     * etcd-io/raft, whose vote messages carry no commit index.
      */
     if (message->commit != 0 && message->commit_term == 0) {
         buffer_add(out, " Commit:%" PRIu64, message->commit);

@@ -1,6 +1,6 @@
 /*
- * In-memory storage of one scripted node, with a snapshot of its state machine for each applied
- * entry.
+ * In-memory storage of one node in a conformance script. It keeps a snapshot of the node's state
+ * machine after each applied entry.
  */
 #ifndef METASTORE_TESTS_CONFORMANCE_STORE_H
 #define METASTORE_TESTS_CONFORMANCE_STORE_H

@@ -48,8 +48,8 @@ struct cluster_client {
 };
 
 /*
- * Formats the URL path of a key. Key numbers are never reused when the clients switch to a new set
- * of keys.
+ * Formats the URL path of the key with the number `key`. When the clients switch to a new set of
+ * keys, the new keys get numbers that were never used before.
  */
 void cluster_client_path(uint64_t key, char *dst, size_t dst_bytes);
 

@@ -301,8 +301,8 @@ static void black_out(struct faults *faults)
     for (size_t i = 0; i < faults->cluster->node_count; i++) {
         if (faults->nodes[i].member) {
             /*
-             * Suspend all nodes with SIGSTOP before the power is cut node by node. The nodes then
-             * stop working almost simultaneously.
+             * Suspend all nodes with SIGSTOP first, so that they stop working almost
+             * simultaneously. The power can only be cut for one node at a time.
              */
             cluster_signal_all(faults->cluster, i, SIGSTOP);
         }

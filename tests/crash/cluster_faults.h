@@ -25,7 +25,7 @@ enum fault_kind {
     FAULT_KILL_RAFTD,
     FAULT_KILL_STORAGED,
     FAULT_KILL_APID,
-    /* This fault and all following faults last until the test undoes them. */
+    /* Each fault from here to the end of the enum lasts until the test undoes it. */
     FAULT_KILL_NODE,
     FAULT_CUT_POWER,
     FAULT_STOP_NODE,

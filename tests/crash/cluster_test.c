@@ -44,8 +44,8 @@ enum {
 };
 
 /*
- * Index of the read mode in arguments[]. The mode is given by --read-mode or chosen at random from
- * the test's seed.
+ * Position of the --read-mode value in arguments[]. The value comes from the test's own --read-mode
+ * option, or is chosen at random from the test's seed.
  */
 enum {
     READ_MODE_AT = 1

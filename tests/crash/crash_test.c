@@ -304,9 +304,9 @@ static void wait_for_growth(_Atomic uint64_t *counter)
 }
 
 /*
- * Waits until both writes and reads succeed, which shows that the node has fully started. Do not
- * suspend storaged before then. Without storaged, a starting apid cannot locate the data, and a
- * starting raftd cannot become the leader.
+ * Waits until both writes and reads succeed, which shows that the node has fully started. The test
+ * must not suspend storaged before then, because the other workers need storaged to start. apid
+ * needs it to locate the data, and raftd needs it to become the leader.
  */
 static void wait_until_all_serve(void)
 {

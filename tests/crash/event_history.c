@@ -1,6 +1,6 @@
 /*
- * Checks the events that watches received. The watches that cover all keys provide the reference
- * history, and every watch is compared with that history.
+ * Checks the events that were delivered to watches. Some watches cover all keys, and their events
+ * form the reference history. The events of every watch are compared with that history.
  */
 #include "tests/crash/event_history.h"
 

@@ -2,8 +2,9 @@
  * Records the events seen by finished watches, so that those events can be verified after the store
  * has compacted its history.
  *
- * Watches that cover all keys must see every revision, and their events form the reference history.
- * Every watch must have seen exactly the part of that history that matches its keys and revisions.
+ * A watch on all keys must see every revision, so the events of such watches serve as the reference
+ * history. Every watch must have seen exactly the part of that history that matches its keys and
+ * revisions.
  */
 #ifndef METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H

@@ -1,7 +1,7 @@
 /*
- * Runs a workload in a child process. The check of the files that a workload left behind also runs
- * in a child process. Threads and libraries then start fresh each time, and the effects of a fault
- * end with the process.
+ * Runs a workload in a child process, and uses another child process to check the files that the
+ * workload left behind. Threads and libraries thus start fresh each time, and the effects of a
+ * fault end with the process.
  */
 #ifndef METASTORE_TESTS_FAULTS_CHILD_H
 #define METASTORE_TESTS_FAULTS_CHILD_H

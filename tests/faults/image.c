@@ -323,8 +323,9 @@ uint64_t image_acked(const struct image *image)
 /* ---- state after a power cut ---- */
 
 /*
- * Chooses a random number n for each sector of the file. Only the first n unsynced operations reach
- * that sector on disk. Returns the numbers in an array that the caller frees.
+ * Decides which unsynced operations survive in each sector of the file. Returns an array with a
+ * random number n for each sector, meaning that only the first n operations reach that sector on
+ * disk. The caller frees the array.
  */
 static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *random)
 {
@@ -343,8 +344,9 @@ static size_t *draw_sectors(const struct file *file, size_t sectors, uint64_t *r
 }
 
 /*
- * Applies an unsynced write to the sectors that were randomly chosen to keep that write.
- * Occasionally writes only part of a sector.
+ * Applies the parts of a write that survive a simulated power cut. If the write was not synced, a
+ * random choice for each sector (`seen`) decides whether the write reached that sector.
+ * Occasionally only part of a sector is written.
  */
 static void apply_write_randomly(struct content *content, const struct pending *pending,
                                  size_t number, const size_t *seen, const uint8_t *data,

@@ -48,7 +48,8 @@ bool image_advance(struct image *image);
 size_t image_position(const struct image *image);
 
 /*
- * Returns the number of the last workload step that had started by the current point of the replay.
+ * Returns the number of the last workload step that was started in the part of the journal replayed
+ * so far.
  */
 uint64_t image_tried(const struct image *image);
 

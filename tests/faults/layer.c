@@ -629,8 +629,8 @@ int posix_fallocate(int fd, off_t offset, off_t len_bytes)
 
 /*
  * Simulates waiting until a file's cached data is written to disk. If is_sync is set, also records
- * the file as durable. An injected failure behaves as on Linux: it is reported only once, and later
- * calls do not write the lost data.
+ * that the file is durable. An injected failure behaves like a real one on Linux: only one call
+ * reports the error, and later calls do not write the data that was lost.
  */
 static int wait_for_writeback(int fd, bool is_sync)
 {
@@ -671,8 +671,9 @@ int fdatasync(int fd)
 }
 
 /*
- * sync_file_range() makes nothing durable, but it can hide an error from a later fsync. Linux
- * reports a writeback error only once, to the first call that waits for writeback.
+ * Replaces sync_file_range(). That call makes nothing durable, but it can keep a later fsync from
+ * seeing an error. The reason is that Linux reports a writeback error only once, to the first call
+ * that waits for writeback.
  */
 int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 {
@@ -683,8 +684,9 @@ int sync_file_range(int fd, off64_t offset, off64_t len_bytes, unsigned flags)
 }
 
 /*
- * Simulates dropping a file's cached pages. Later reads return what is on disk, which excludes the
- * writes lost in a failed fsync. This applies to the whole file, regardless of len_bytes.
+ * Simulates dropping a file's cached pages. Later reads return what is on disk, so they no longer
+ * see writes that were lost in a failed fsync. All pages of the file are dropped, regardless of
+ * len_bytes.
  */
 int posix_fadvise(int fd, off_t offset, off_t len_bytes, int advice)
 {

@@ -1,5 +1,5 @@
 /*
- * Workload for a complete storaged.
+ * A fault injection workload that exercises storaged as a whole.
  */
 #ifndef METASTORE_TESTS_FAULTS_NODE_WORK_H
 #define METASTORE_TESTS_FAULTS_NODE_WORK_H

@@ -26,17 +26,18 @@
 #define CUTS_PER_POINT 4
 
 /*
- * After about one in CUTS_PER_RESUME simulated power cuts, the test restarts the workload on the
- * surviving files. It then simulates about CUTS_AFTER_RESUME further power cuts in the restarted
- * run. If the workload was restarted after a process kill, that number is CUTS_AFTER_KILL.
+ * These constants control how often power cuts are simulated in a resumed workload. After about one
+ * in CUTS_PER_RESUME power cuts, the test resumes the workload on the surviving files. That run
+ * gets about CUTS_AFTER_RESUME further power cuts. A run that resumes after a process kill gets
+ * about CUTS_AFTER_KILL.
  */
 #define CUTS_PER_RESUME   25
 #define CUTS_AFTER_RESUME 6
 #define CUTS_AFTER_KILL   6
 
 /*
- * One in CUTS_PER_EXTREME power cuts loses all unsynced changes. One in 2 * CUTS_PER_EXTREME keeps
- * all of them.
+ * Controls how often a power cut has an extreme outcome. With probability 1 / CUTS_PER_EXTREME, all
+ * unsynced changes are lost. With half that probability, all of them are kept.
  */
 #define CUTS_PER_EXTREME 4
 
@@ -44,7 +45,8 @@ struct run {
     const struct workload *workload;
     const struct sweep_options *options;
     struct journal *journal;
-    struct journal *second; /* Journal of the run that resumes after a simulated power cut. */
+    /* Journal of file operations for the run that resumes after a simulated power cut. */
+    struct journal *second;
     struct tally *tally;
     uint64_t random;
     struct place live; /* Directories in which the workload runs. */
@@ -52,8 +54,8 @@ struct run {
     struct place cut;
     const char *part;
     /*
-     * If true, each run with an injected call failure starts from the files left by a process that
-     * was killed halfway through the script.
+     * If true, the runs that inject a failing call do not start from scratch. Each starts from the
+     * files that a process left behind when it was killed halfway through the script.
      */
     bool half_way;
 };
@@ -161,8 +163,9 @@ static bool should_continue(const struct run *run)
 }
 
 /*
- * Returns how many of the `total` test cases to run. options->effort limits the total number of
- * times that the workload's files are reopened, and each test case reopens them `reopenings` times.
+ * Returns how many of the `total` test cases to run within the budget options->effort. The budget
+ * limits how often the workload's files are reopened in total. Each test case reopens them
+ * `reopenings` times.
  */
 static uint64_t sample_count(const struct run *run, uint64_t total, uint64_t reopenings)
 {
@@ -438,8 +441,8 @@ static bool is_acceptable(const struct failure *failure, const struct run_result
 }
 
 /*
- * Simulates power cuts on the files left by a failed run, and checks the results. Then resumes the
- * workload, runs it to its end, and checks the files again.
+ * After a run in which a call was made to fail, simulates power cuts on the run's files and checks
+ * the results. Then resumes the workload, runs it to its end, and checks the files again.
  */
 static bool after_failure(struct run *run, struct image *image, const char *text)
 {
@@ -472,9 +475,9 @@ static bool after_failure(struct run *run, struct image *image, const char *text
 }
 
 /*
- * Prepares the directories for a run in which a call will be made to fail. They normally start
- * empty. If run->half_way is set, they hold the files of a process that was killed halfway through
- * the workload, so the run also tests failures during recovery.
+ * Prepares the directories for a run that injects a failure into one call. The directories normally
+ * start empty. If run->half_way is set, they hold the files of a process that was killed halfway
+ * through the workload. The run then also tests failures during recovery.
  */
 static struct image *begin_failing(struct run *run)
 {
@@ -498,8 +501,8 @@ static struct image *begin_failing(struct run *run)
 }
 
 /*
- * Runs the workload and makes the nth call of the kind given by `failure` fail. Sets *fired if the
- * run made enough calls of that kind to trigger the failure.
+ * Runs the workload with one injected failure. `failure` selects a kind of call, and the nth call
+ * of that kind fails. Sets *fired if the run made enough such calls to trigger the failure.
  */
 static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth, bool *fired)
 {
@@ -548,9 +551,8 @@ static bool fail_at(struct run *run, const struct failure *failure, uint64_t nth
 static bool sweep_failure(struct run *run, const struct failure *failure, uint64_t total)
 {
     /*
-     * Count a run with a persistent failure as more expensive, so that fewer such runs fit into
-     * options->effort. These runs are slower, because the code under test waits for the failure to
-     * end.
+     * Runs with a persistent failure are slower, because the code under test waits for the failure
+     * to end. Give them a higher cost, so that fewer of them fit into the budget options->effort.
      */
     uint64_t each = (failure->persistent ? 24 : 6) * FAILURE_COUNT;
     uint64_t wanted = sample_count(run, total, each);
@@ -559,8 +561,9 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
 
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
-         * Test only a random sample of the first `total` calls, which is the number of calls in a
-         * run without faults. If a run makes more calls than that, test each of the extra calls.
+         * Inject failures into only a random sample of the first `total` calls. `total` is the
+         * number of calls in a run without faults. If a run makes more calls than that, test each
+         * of the extra calls.
          */
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;

@@ -12,8 +12,8 @@
 
 enum sweep_part {
     SWEEP_CUTS,     /* Power cuts. */
-    SWEEP_KILLS,    /* Process kills, then power cuts during the resumed run. */
-    SWEEP_FAILURES, /* Failing system calls and allocations. */
+    SWEEP_KILLS,    /* Kills the process, resumes the run, and then cuts the power. */
+    SWEEP_FAILURES, /* Make system calls and allocations fail. */
     SWEEP_PARTS,
 };
 
@@ -23,13 +23,13 @@ struct sweep_options {
     enum call call; /* The kind of call to fail, or CALL_COUNT to fail all kinds. */
     uint64_t seed;
     /*
-     * Limit on the work in each part of the test, or 0 for no limit. Each part reopens a workload's
-     * files at most (effort / workload->cost) times.
+     * Limits the work in each part of the test (enum sweep_part). Each part reopens a workload's
+     * files at most effort / workload->cost times. 0 means no limit.
      */
     uint64_t effort;
     /*
-     * Number of processes among which the workload's test cases are divided. This applies to the
-     * cases that simulate a kill or a failing call.
+     * Number of processes that share the workload's test cases. Only the cases that simulate a kill
+     * or a failing call are divided among them.
      */
     uint64_t shards;
     /*

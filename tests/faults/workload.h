@@ -37,8 +37,9 @@ struct workload {
     unsigned last_step; /* Number of the script's last step. */
 
     /*
-     * Opens the existing files and continues the script to its end, reporting each step with
-     * layer_try() and layer_ack(). Must release all resources, even on failure.
+     * Opens the existing files and runs the rest of the workload's script. Reports the start of
+     * each step with layer_try() and its completion with layer_ack(). Must release all resources,
+     * even on failure.
      */
     int (*run)(const struct place *place, struct ms_err *err);
 

@@ -46,7 +46,9 @@ static int ignore_remove(void *ctx, uint32_t id)
     return ignore_put(ctx, id, NULL, 0);
 }
 
-/* Checks that the state survives encoding, and that a decision can be made for each of its users.
+/*
+ * Checks that a permission check completes for each user in the auth state, and that the state can
+ * be encoded and decoded again.
  */
 static void check_state(struct ms_auth *auth)
 {

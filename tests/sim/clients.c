@@ -225,7 +225,8 @@ static void choose(struct sim *sim, struct sim_client *client)
     client->attempts = 0;
     if (sim_chance(sim, 450)) {
         client->state = CLIENT_AWAITING_INDEX;
-        client->read = (struct raft_read_id){0}; /* Ignore responses to earlier reads. */
+        /* Clear the read id, so that late responses to earlier reads are ignored. */
+        client->read = (struct raft_read_id){0};
         client->floor = sim->commit;
         client->operation =
             (struct lin_operation){.kind = LIN_GET, .key = sim_below(sim, sim->profile.keys)};
@@ -307,8 +308,9 @@ void clients_reads_ready(struct sim *sim, struct sim_node *node,
     }
     if (state->id.seq == node->renew_seq) {
         /*
-         * The leader lease starts at the time of the ReadIndex request, not the time of the result.
-         * The quorum's responses prove only that this node was the leader when it made the request.
+         * The leader lease starts when the ReadIndex request is made, not when its result arrives.
+         * The quorum's responses prove only that this node was the leader at the time of the
+         * request.
          */
         if (node->renew_term == node->basic.term && node->basic.state == RAFT_STATE_LEADER) {
             node->lease_until =

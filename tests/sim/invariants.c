@@ -124,7 +124,8 @@ bool check_change_between(const struct sim_node *node, raft_index applied, raft_
 
 /*
  * Checks that a leader proposes a membership change only after applying the previous change.
- * Configurations that are two changes apart can have disjoint majorities.
+ * Otherwise, two configurations that differ by two changes could be in use at once, and their
+ * majorities might not overlap.
  */
 static void check_change(const struct sim_node *node, const struct raft_entry *entry)
 {
@@ -283,8 +284,8 @@ static const struct raft_entry *own_entry(const struct sim_node *node, raft_inde
 
 /*
  * Returns true if the node's log has a committed membership change that the node has not applied.
- * Ignores an entry that differs from the one that the cluster committed at the same index, because
- * the Raft core is about to replace it.
+ * An entry does not count if the cluster committed a different entry at the same index. The Raft
+ * core is about to replace such an entry.
  */
 static bool change_is_pending(const struct sim *sim, const struct sim_node *node)
 {

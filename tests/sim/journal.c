@@ -157,8 +157,9 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
         }
         if (added >= max_records) {
             /*
-             * This call has added as many records as it is allowed to. The next call to
-             * journal_send() checks whether any part of this write remains to be sent.
+             * This call has added max_records records, so stop. The current write stays in
+             * journal->unsent, and the next call to journal_send() checks whether any part of it
+             * remains to be sent.
              */
             break;
         }
@@ -171,9 +172,9 @@ size_t journal_send(struct journal *journal, struct record_list *records, size_t
 /* ---- recovery after a storaged crash ---- */
 
 /*
- * Returns true if the log on disk ends within `write`, at one of its entries or at its snapshot.
- * `last` and `term` are the index and term at which the log on disk ends. Sets *entries to the
- * number of the write's entries that are on disk.
+ * Returns true if the last item in the log on disk belongs to `write`. That item can be one of the
+ * write's entries or the write's snapshot. `last` and `term` are the item's index and term. Sets
+ * *entries to the number of the write's entries that are on disk.
  */
 static bool reaches(const struct write *write, raft_index last, raft_term term, size_t *entries)
 {

@@ -198,12 +198,15 @@ static void report_violation(struct lin_report *report, const char *what,
 static void check_revisions(const struct lin_operation *const *sorted, size_t count,
                             struct lin_report *report)
 {
-    /* Of all writes below the revision being checked, the write that was invoked last. */
+    /*
+     * Among the writes with a lower revision than the one being checked, the write with the latest
+     * invocation time.
+     */
     const struct lin_operation *latest = NULL;
     size_t next;
 
     for (size_t i = 0; i < count; i = next) {
-        /* The operation that returned first among those with the revision being checked. */
+        /* Of the operations that have the revision being checked, this one returned first. */
         const struct lin_operation *seen = sorted[i];
         const struct lin_operation *write = NULL;
 
@@ -290,8 +293,8 @@ static bool is_read_only(const struct lin_operation *operation)
 }
 
 /*
- * Copies the history as it was at the time `instant` into shrink->attempt, and returns the copy's
- * length. In the copy, operations that had not returned by then have no response.
+ * Copies the operations that had been invoked by the time `instant` into shrink->attempt, and
+ * returns their number. In the copy, operations that had not returned by then have no response.
  */
 static size_t history_at(const struct shrink *shrink, uint64_t instant)
 {
@@ -362,9 +365,9 @@ static void shrink_end(struct shrink *shrink)
 }
 
 /*
- * Copies the history and weakens the `count` operations that start at index `first`. A read-only
- * operation is removed. A write loses its response, and also its revision unless keep_revisions is
- * set. Returns the copy's length.
+ * Copies the history, and makes `count` of its operations less constraining, starting at index
+ * `first`. A read-only operation is removed. A write is treated as if it got no response, and its
+ * revision is dropped unless keep_revisions is set. Returns the copy's length.
  */
 static size_t weaken(const struct shrink *shrink, size_t first, size_t count, bool keep_revisions)
 {
@@ -396,8 +399,8 @@ static bool any_response(const struct shrink *shrink, size_t first, size_t count
 }
 
 /*
- * Drops the responses that the violation does not depend on. Tries long sequences of responses
- * first, then shorter ones.
+ * Shrinks the counterexample by dropping the responses that the linearizability violation does not
+ * depend on. Tries to drop many consecutive responses at once, and then fewer and fewer.
  */
 static void shrink_responses(struct shrink *shrink)
 {
@@ -415,8 +418,9 @@ static void shrink_responses(struct shrink *shrink)
             kept = weaken(shrink, first, run, false);
             if (still_violated(shrink, kept) ||
                 /*
-                 * The first check omitted the revisions of the writes, so it had more orders to
-                 * search and might have hit the search limit. Try again with the revisions kept.
+                 * The first check dropped the revisions of the writes. That allows more possible
+                 * orders, so the check might have reached its search limit without a result. Try
+                 * again, this time keeping the revisions.
                  */
                 still_violated(shrink, weaken(shrink, first, run, true))) {
                 accept(shrink, kept);
@@ -429,8 +433,8 @@ static void shrink_responses(struct shrink *shrink)
 }
 
 /*
- * Returns true if a GET returned the value written by `operation`, a write that got no response.
- * Such a write must be listed when a violation is explained.
+ * Returns true if a GET returned the value written by `operation`, which is a write that got no
+ * response. The report of a linearizability violation must list such a write.
  */
 static bool is_shown(const struct shrink *shrink, const struct lin_operation *operation)
 {

@@ -58,8 +58,9 @@ struct lin_operation {
     uint64_t value;
     uint64_t expected; /* The revision required by LIN_IF_REVISION. */
     /*
-     * The modification revision, or 0 if it is not known. For LIN_DONE, it comes from the response.
-     * For LIN_UNKNOWN, it applies only if the write took effect.
+     * The key's mod revision, or 0 if it is not known. If the operation succeeded (LIN_DONE), this
+     * is the revision in the response. If its outcome is unknown (LIN_UNKNOWN), this revision
+     * applies only if the write took effect.
      */
     uint64_t revision;
     uint64_t invoked;

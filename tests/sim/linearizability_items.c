@@ -11,7 +11,9 @@ uint64_t lin_mix(uint64_t number)
     return number ^ (number >> 31);
 }
 
-/* Returns the smallest revision above `last` that no recorded client operation mentions. */
+/*
+ * Returns the smallest revision above `last` that does not appear in any recorded client operation.
+ */
 static uint64_t unnamed_revision(const struct lin_items *items, uint64_t last)
 {
     size_t low = 0;
@@ -134,7 +136,7 @@ enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *s
 
 /* Facts about one value that a GET returned, collected from the history of operations. */
 struct binding {
-    uint64_t revision; /* The revision that a GET returned with the value, or 0. */
+    uint64_t revision; /* Revision of a GET that returned this value, or 0. */
     size_t puts;       /* Number of PUTs that wrote the value. */
 };
 
@@ -349,9 +351,9 @@ static int by_named_revision(const void *a, const void *b)
 }
 
 /*
- * Fills items->named with the revision that each completed operation depends on. That is the
- * expected revision if the operation has a revision condition, and otherwise the revision in its
- * response.
+ * Fills items->named with the revision that each completed operation depends on. An operation with
+ * a revision condition depends on the revision that it expects. Any other operation depends on the
+ * revision in its response.
  */
 static void collect_named(struct lin_items *items)
 {

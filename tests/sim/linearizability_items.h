@@ -19,7 +19,10 @@
 /* The state of a key after a sequence of operations. */
 struct lin_state {
     bool present;
-    /* The number that preprocessing assigned to the key's value; see struct lin_item. */
+    /*
+     * The key's value, represented by a small number that was assigned before the search. See
+     * struct lin_item.
+     */
     uint32_t value;
     uint64_t revision; /* Revision of the last change, including a delete. */
 };
@@ -45,17 +48,17 @@ struct lin_item {
      */
     uint32_t next, prev;
     /*
-     * The closest earlier operation that has no response and differs from this one only in its
-     * invocation time, or LIN_NOTHING.
+     * Index of the closest earlier operation that got no response and is identical to this one,
+     * except for its invocation time. LIN_NOTHING if there is no such operation.
      */
     uint32_t alike;
     bool ordered;
 };
 
-/* A revision that appears in the recorded client operations. */
+/* What the recorded client operations reveal about one revision. */
 struct lin_mention {
     uint64_t revision;
-    uint64_t shown_with; /* The value returned by a GET that reported this revision. */
+    uint64_t shown_with; /* If a GET reported this revision, the value that the GET returned. */
     bool owned;          /* True if the write that produced this revision is known. */
     bool shown;
     /*
@@ -81,10 +84,13 @@ struct lin_items {
      */
     struct lin_item *items;
     size_t count;
-    /* The revisions that the operations mention, in ascending order. */
+    /* All revisions that appear in this key's operations, in ascending order. */
     struct lin_mention *mentions;
     size_t mention_count;
-    /* The revisions that appear in the history but cannot be attributed to a specific write. */
+    /*
+     * The revisions that some operation mentions, but for which the write that produced them is
+     * unknown.
+     */
     struct lin_mention *open;
     size_t open_count;
     /* The completed operations that depend on a specific revision, sorted by that revision. */
@@ -95,7 +101,9 @@ struct lin_items {
     size_t completed_count;
 };
 
-/* How an operation relates to a state of its key. */
+/*
+ * Whether an operation can run when its key is in a given state, and whether it changes that state.
+ */
 enum lin_fit {
     /*
      * The operation cannot run in this state. An operation that never got a response is also
@@ -125,9 +133,9 @@ enum lin_fit lin_item_fit(const struct lin_item *item, const struct lin_state *s
  * Iterates over the revisions that a write could get if it ran in `state`. Set *choice to 0 before
  * the first call. Returns false when no candidates are left.
  *
- * A write with an unknown revision has several candidates. The first is the lowest revision above
- * state->revision that does not appear in the history. The others are the revisions in the history
- * that this write could have produced.
+ * A write with an unknown revision has several candidates. One candidate is the lowest revision
+ * above state->revision that does not appear in the history of operations. It is returned first.
+ * The other candidates are those revisions in the history that this write could have produced.
  */
 bool lin_items_next_revision(const struct lin_items *items, const struct lin_item *item,
                              const struct lin_state *state, size_t *choice, uint64_t *revision);

@@ -219,7 +219,10 @@ static bool brute_step(const struct brute *brute, uint32_t done, struct cell cel
 {
     const struct lin_operation *recorded = &brute->operations[i];
 
-    /* Try every higher revision, because writes to other keys leave gaps. */
+    /*
+     * The operation can get any revision above the key's current one, because writes to other keys
+     * also use up revisions. Try them all.
+     */
     for (uint64_t last = cell.revision; last < brute->revision_max; last++) {
         struct lin_operation made = *recorded;
         struct cell after = cell;
@@ -384,8 +387,9 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
     expect_accepted(2209, &limits);
     expect_accepted(2821, &limits);
     /*
-     * For this seed, the first search reaches its limit. The search succeeds only in a retry, which
-     * picks a write that got no response and moves its invocation to a later time.
+     * For this seed, the first search gives up at its limit. The checker then retries the search,
+     * after moving the invocation of a write that got no response to a later time. Only this retry
+     * succeeds.
      */
     expect_accepted(41180, &limits);
 }
@@ -394,7 +398,10 @@ Test(linearizability_random, accepts_hard_histories_with_little_effort)
 Test(linearizability_random, explains_with_few_operations)
 {
     const struct shape shape = {.clients = 6, .operations = 1000, .keys = 3, .revisions = true};
-    /* Use a fixed seed, because the length of the explanation depends on the history. */
+    /*
+     * Use a fixed seed. The test checks the length of the checker's explanation, and that length
+     * varies with the random history.
+     */
     uint64_t random = 1;
     size_t last = 0;
     size_t lines = 0;

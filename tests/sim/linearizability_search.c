@@ -53,13 +53,13 @@ struct visit {
     /* The operation that led to this search node, or LIN_NOTHING at the root. */
     uint32_t item;
     /*
-     * Identifies the most recent step on the search path that added a pending operation (one
-     * without a response). The value is the visit record of that step, which can be this record.
+     * The visit record of the most recent step on the search path that added a pending operation
+     * (one without a response). If the current step added one, this field refers to its own record.
      */
     uint32_t last_pending;
     /*
-     * Like last_pending, but excluding the current visit. It is the value of last_pending in the
-     * parent's record.
+     * Identifies the most recent step before this one that added a pending operation. This equals
+     * last_pending in the record of the parent search node.
      */
     uint32_t previous_pending;
     bool on_stack; /* True while the visited search node is on the search stack. */
@@ -80,8 +80,8 @@ struct node {
      */
     size_t trail;
     /*
-     * Number of operations at the start of items.named that are already in the linearization. That
-     * array lists the operations that depend on a specific revision.
+     * items.named lists the operations that depend on a specific revision. This field counts how
+     * many of them, from the start of that array, are already in the linearization.
      */
     size_t named;
     /*
@@ -96,13 +96,13 @@ struct node {
      */
     size_t choice;
     /*
-     * True while this search node iterates over the pending operations instead of the completed
-     * operations.
+     * True while this search node tries the operations that got no response. False while it tries
+     * the completed operations.
      */
     bool pending;
     /*
-     * True if the search reached this node by applying a write whose client got no response, and no
-     * later operation has depended on that write yet.
+     * True if the search reached this node by applying a write whose client got no response, and if
+     * no later operation has observed that write's effect yet.
      */
     bool idle;
 };
@@ -114,11 +114,11 @@ struct node {
  */
 struct postponement {
     /*
-     * Index in the input array of the write that the next search attempt should place later, or
-     * SIZE_MAX if there is none.
+     * The write that the next search attempt should move to a later point in the order. This is an
+     * index into the input array, or SIZE_MAX if there is no such write.
      */
     size_t place;
-    uint64_t until; /* The invocation time of the later operation that the write must explain. */
+    uint64_t until; /* Invocation time of the later operation whose result depends on that write. */
 };
 
 struct search {
@@ -132,7 +132,10 @@ struct search {
      */
     uint32_t *trail;
     size_t trail_length;
-    /* Hash of the set of completed operations in the linearization built so far (`trail`). */
+    /*
+     * Hash that identifies which completed operations are already in `trail`, the linearization
+     * built so far.
+     */
     struct lin_hash ordered_hash;
     struct visit *visits;
     /*
@@ -145,8 +148,8 @@ struct search {
     const struct lin_limits *limits;
     uint64_t steps;
     /*
-     * Measures how far the search has gotten. At each dead end, some completed operations are still
-     * unordered. This is the smallest such count so far.
+     * Measures how far the search has gotten: the smallest number of completed operations that were
+     * still unordered at any dead end so far.
      */
     size_t fewest_left;
     struct postponement postponement;
@@ -227,9 +230,9 @@ static int grow_visits(struct search *search)
 static bool used_pending_writes_of(struct search *search, const struct visit *visit)
 {
     /*
-     * The loop can stop at the first earlier search node (visit) that is still on the search stack.
-     * That node is an ancestor of the current node, so the current node has used all of the
-     * ancestor's pending writes.
+     * Follow the chain of search nodes that added the pending writes, and stop at the first node
+     * that is still on the search stack. That node is an ancestor of the current node, so the
+     * current node has used all of the ancestor's pending writes.
      */
     for (uint32_t i = visit->last_pending; i != LIN_NOTHING && !search->visits[i].on_stack;
          i = search->visits[i].previous_pending) {
@@ -344,8 +347,8 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 }
 
 /*
- * Appends to the linearization all operations that can come next and that match the key's state
- * without changing it.
+ * Appends to the linearization every operation that meets three conditions: it can come next, it is
+ * consistent with the key's current state, and it does not change that state.
  */
 static void absorb(struct search *search, const struct lin_state *state)
 {
@@ -410,8 +413,9 @@ static uint32_t next_item(struct search *search, struct node *node)
 }
 
 /*
- * Pushes a node onto the search stack. Appends operation `number` to the linearization, followed by
- * all read-only operations that match the state. `number` is LIN_NOTHING for the root node.
+ * Pushes a node onto the search stack. Appends the operation with index `number` to the
+ * linearization. Then appends all read-only operations whose results agree with the key's state.
+ * For the root node, pass LIN_NOTHING as `number`.
  */
 static void push_node(struct search *search, const struct lin_state *state, uint32_t number)
 {
@@ -443,9 +447,8 @@ static void push_node(struct search *search, const struct lin_state *state, uint
 
 /*
  * Returns true if the search does not need to try `item` as the next operation. This is the case if
- * `item` would overwrite a write that got no response and that no operation has observed. The order
- * would be redundant, because the search also tries omitting that write, which leads to the same
- * state.
+ * `item` would overwrite a write that got no response and that no operation has observed. Omitting
+ * that write leads to the same state, and the search tries that too.
  */
 static bool skips_over(const struct search *search, const struct node *node,
                        const struct lin_item *item)
@@ -459,8 +462,9 @@ static bool skips_over(const struct search *search, const struct node *node,
 }
 
 /*
- * Returns true if it is too early to add `item` to the linearization at `revision`. That is the
- * case if another operation has not been added yet and depends on a lower revision.
+ * Returns true if adding `item` to the linearization at `revision` would make it too late to add
+ * another operation. That is the case if an operation that has not been added yet depends on a
+ * lower revision.
  */
 static bool comes_too_late(const struct search *search, const struct node *node,
                            const struct lin_item *item, uint64_t revision)
@@ -537,12 +541,12 @@ static void ascend(struct search *search)
 }
 
 /*
- * Called when the search reaches a dead end. If it is the deepest one so far, chooses a write that
- * a retry of the search should put later in the order.
+ * Called when the search reaches a dead end. If this dead end is the deepest so far, chooses a
+ * write to postpone. A retry of the search puts that write later in the order.
  *
- * The candidates are the writes that got no response and are already in the order. The function
- * chooses the latest candidate that would let the search continue if that write were moved to the
- * current position.
+ * A write is a candidate if it got no response and is already in the order. Moving it to the
+ * current position must also allow the search to continue. The function chooses the latest
+ * candidate.
  */
 static void note_dead_end(struct search *search)
 {
@@ -556,8 +560,8 @@ static void note_dead_end(struct search *search)
     search->fewest_left = search->completed_left;
     search->postponement.place = SIZE_MAX;
     /*
-     * Find the remaining operation that returned first. That operation must be ordered before any
-     * operation that was invoked after its return.
+     * Among the operations that are not ordered yet, find the one with the earliest return time. It
+     * must be ordered before any operation that was invoked after that time.
      */
     for (uint32_t i = blocked->next;
          i != LIN_NOTHING && items[i].operation.invoked <= blocked->operation.returned;

@@ -10,9 +10,9 @@
 #include "tests/sim/linearizability.h"
 
 /*
- * Searches for a valid order of `count` valid operations on one key, and stores the outcome in
- * *result. Both limits must be nonzero. Adds the number of operations tried to *steps. Returns
- * MS_OK or MS_ENOMEM.
+ * Searches for a valid order of `count` operations on one key, and stores the outcome in *result.
+ * The operations themselves must be valid, and both limits in *limits must be nonzero. Adds the
+ * number of operations tried to *steps. Returns MS_OK or MS_ENOMEM.
  */
 int lin_search(const struct lin_operation *operations, size_t count,
                const struct lin_limits *limits, enum lin_result *result, uint64_t *steps);

@@ -56,8 +56,9 @@ struct machine {
 };
 
 /*
- * Applies the next normal entry and returns its command and result. command->seq is 0 for an empty
- * entry. result->seq is 0 for a duplicate command whose result the client has already acknowledged.
+ * Applies the next normal entry, and returns its command and result. For an empty entry,
+ * command->seq is 0. If the command is a duplicate and the client has already acknowledged its
+ * result, result->seq is 0.
  */
 void machine_apply(struct machine *machine, const struct raft_entry *entry,
                    struct machine_command *command, struct machine_result *result);

@@ -29,12 +29,16 @@
 static const uint64_t regressions[] = {
     /* A node became the leader before its vote was durable, and was elected twice in one term. */
     1,
-    5,   /* A delayed append truncated acknowledged entries. */
-    26,  /* A leader served reads without confirming its leadership by heartbeats. */
+    5, /* A delayed append removed entries that had already been acknowledged. */
+    /*
+     * Bug: a leader served reads without first using heartbeats to confirm that it was still the
+     * leader.
+     */
+    26,
     77,  /* A node voted for a candidate whose last log entry had an older term than its own. */
-    111, /* Bug: a follower voted for another node during a leader lease. */
+    111, /* A follower voted for another node while the leader's lease was still valid. */
     140, /* A response from a removed member was credited to a new member with the same ID. */
-    143, /* A node installed an older snapshot. */
+    143, /* A node installed an outdated snapshot. */
     /*
      * A node overwrote log entries, and treated the new entries as durable when only the old ones
      * had been written.
@@ -42,7 +46,10 @@ static const uint64_t regressions[] = {
     416,
     /* A read was wrongly confirmed by the response to a heartbeat that preceded the read. */
     1326,
-    /* A leader that was not a voter kept serving reads while another node was the leader. */
+    /*
+     * This seed found a bug: a leader that was no longer a voter kept serving reads after another
+     * node had become the leader.
+     */
     1000156,
 };
 

@@ -11,8 +11,8 @@
 #define CHANGES_MAX 40 /* Maximum number of membership changes in one run. */
 
 /*
- * Picks a running node, usually the leader, at which to request a change. Returns NULL if none is
- * found.
+ * Picks a running node, usually the leader, to receive a membership change request. Returns NULL if
+ * none is found.
  */
 static struct sim_node *proposer(struct sim *sim)
 {
@@ -204,12 +204,12 @@ static void known_members(const struct sim_node *node, struct raft_conf_state *o
 }
 
 /*
- * Returns true if `member` can safely be replaced by a machine with an empty disk. `member` was
- * removed earlier, and `node` has just applied the change that adds it back.
+ * `member` was removed earlier, and `node` has just applied the change that adds it back. Returns
+ * true if `member` can safely come back as a new machine with an empty disk.
  *
- * The replacement is safe if no node relies on the old machine's votes or entries. Two conditions
- * ensure that. First, the old machine's term must not exceed the term of `node`. Second, no third
- * node may have `member` in its configuration.
+ * That is safe if no node relies on the old machine's votes or entries. Two conditions ensure this.
+ * First, the old machine's term must not exceed the term of `node`. Second, no node other than
+ * these two may have `member` in its configuration.
  */
 static bool may_be_new(struct sim *sim, const struct sim_node *member, const struct sim_node *node)
 {
@@ -285,7 +285,7 @@ void members_change(struct sim *sim)
     } else if (sim->profile.changes_members) {
         propose_change(sim, node);
         if (sim_chance(sim, 200)) {
-            /* Propose a second change before the first can take effect. */
+            /* Propose a second membership change before the first change can take effect. */
             propose_change(sim, node);
         }
     }

@@ -224,7 +224,10 @@ void node_start(struct sim *sim, struct sim_node *node)
     if (node->raft != NULL || !node->storage_up) {
         return;
     }
-    /* storaged finishes the previous raftd's writes before it responds to a new raftd. */
+    /*
+     * Finish the writes of the previous raftd process. The real storaged does the same before it
+     * responds to a new raftd.
+     */
     write_batch(node, SIZE_MAX);
     node->batch = 0;
 

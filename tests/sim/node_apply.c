@@ -135,10 +135,10 @@ static bool may_apply(struct sim_node *node, const struct raft_entry *entry)
     conf = find_conf(node, entry->index);
     if (conf == NULL) {
         /*
-         * This membership change has no pending configuration write, for one of two reasons. If its
-         * index is above snapshot_seen, the change was invalid and can be applied now. Otherwise a
-         * received snapshot already includes the change, which must wait until that snapshot is
-         * durable.
+         * No configuration write is pending for this membership change. If the change's index is
+         * above snapshot_seen, the reason is that the change was invalid, and its entry can be
+         * applied now. Otherwise the reason is that a received snapshot already includes the
+         * change, and the entry must wait until that snapshot is durable.
          */
         return entry->index > node->snapshot_seen;
     }
@@ -169,8 +169,8 @@ static bool apply_some(struct sim *sim, struct sim_node *node, struct apply_item
         }
         if (entry->index > node->machine.applied) {
             /*
-             * Apply only new entries. A snapshot or the previous raftd has already covered the
-             * entries up to the applied index.
+             * Apply only entries above the applied index. The state machine already got the others,
+             * from a snapshot or from the previous raftd.
              */
             apply_one(sim, node, entry);
             budget--;
@@ -213,8 +213,8 @@ void node_apply_leftovers(struct sim *sim, struct sim_node *node)
     uint64_t budget = sim_below(sim, 6);
 
     /*
-     * After raftd crashes, storaged can still apply the entries that it has received. Those entries
-     * end before the next membership change, which raftd had not sent yet, so stop there.
+     * After raftd crashes, storaged can still apply the entries that it has already received. Stop
+     * at the next membership change, because raftd had not yet sent that change or any later entry.
      */
     while (node->storage_up && item != NULL && item->done < item->message.entries.count &&
            budget > 0) {

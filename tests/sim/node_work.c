@@ -192,10 +192,11 @@ static void route(struct sim *sim, struct sim_node *node, struct raft_message *m
 }
 
 /*
- * Stores the commit index in the status page, which survives a raftd crash. A follower's disk can
- * hold old entries that are about to be replaced, and those must not appear committed. A follower
- * therefore caps the index at journal_settled(). A leader never replaces its entries, so it needs
- * no cap.
+ * Stores the commit index in the status page, which survives a raftd crash.
+ *
+ * A follower's disk can hold old entries that a pending write will replace, and those must not
+ * appear committed. A follower therefore caps the commit index at journal_settled(), the last index
+ * that no pending write will replace. A leader never replaces its entries, so it needs no cap.
  */
 static void publish(struct sim_node *node)
 {
@@ -228,9 +229,9 @@ static void do_ready(struct sim *sim, struct sim_node *node)
         route(sim, node, &ready.messages[i]);
     }
     /*
-     * publish() must come after route(), because it must know which entries the log writes will
-     * replace, and route() queues those writes. route() has not delivered any message yet, so
-     * publish() still runs before any delivery.
+     * Call publish() after route(). route() queues the log writes, and publish() needs to know
+     * which entries those writes will replace. The state is still published before any message is
+     * delivered, because route() does not deliver messages itself.
      */
     publish(node);
     for (size_t i = 0; i < ready.read_state_count; i++) {

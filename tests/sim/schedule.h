@@ -21,8 +21,8 @@ enum event_kind {
     EVENT_DISK,  /* A batch of log records becomes durable. `generation` is the batch number. */
     EVENT_APPLY, /* storaged applies entries. `generation` identifies the storaged process. */
     /*
-     * A disk read of old log entries for the Raft core has finished. `generation` identifies the
-     * raftd process.
+     * A disk read has finished. It fetched old log entries that the Raft core needs. `generation`
+     * identifies the raftd process.
      */
     EVENT_FETCH,
     EVENT_SNAPSHOT, /* storaged writes a snapshot. `generation` identifies the storaged process. */

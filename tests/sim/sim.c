@@ -19,8 +19,9 @@
  */
 #define RECOVERY_US (5000 * SIM_MS)
 /*
- * Extra recovery time for each log entry that a member is missing. One network round trip per entry
- * is added as well. This time is needed in runs that replicate only one entry at a time.
+ * Extra time allowed for recovery, per log entry that a member is missing. It is needed because
+ * some runs replicate only one entry at a time. Each missing entry also adds the time of one
+ * network round trip.
  */
 #define RECOVERY_ENTRY_US (20 * SIM_MS)
 

@@ -104,8 +104,8 @@ struct sim_node {
      */
     uint64_t machines_before;
     /*
-     * The node's votes up to this term are lost. They were on the disk of the previous machine with
-     * this node id.
+     * The node no longer knows how it voted in this term and earlier ones. Those votes were on the
+     * disk of the previous machine with this node id.
      */
     raft_term forgotten_term;
     /*
@@ -207,11 +207,12 @@ struct committed_entry {
 /* Counters summed over all runs. They show whether the runs exercised enough behavior. */
 struct sim_totals {
     uint64_t events;
-    uint64_t entries;        /* Entries committed. */
-    uint64_t leaders;        /* Leaders elected. */
-    uint64_t operations;     /* Client operations checked for linearizability. */
-    uint64_t histories;      /* Histories checked for linearizability, one per run. */
-    uint64_t undecided;      /* Histories on which the linearizability check reached its limit. */
+    uint64_t entries;    /* Entries committed. */
+    uint64_t leaders;    /* Leaders elected. */
+    uint64_t operations; /* Client operations checked for linearizability. */
+    uint64_t histories;  /* Histories checked for linearizability, one per run. */
+    /* Histories for which the linearizability check gave up because it reached its search limit. */
+    uint64_t undecided;
     uint64_t index_reads;    /* Reads served with ReadIndex. */
     uint64_t lease_reads;    /* Reads served from the leader lease. */
     uint64_t snapshots;      /* Snapshots received from a leader. */
@@ -327,13 +328,13 @@ void node_destroy(struct sim_node *node);
 void node_replace(struct sim *sim, struct sim_node *node, raft_index index);
 /*
  * Updates whether the node is allowed to campaign. A node can campaign only after it has applied
- * the membership change that added it. If the node id was reused, the change that added the earlier
- * machine does not count.
+ * the membership change that added it. If an earlier machine had the same node id, the change that
+ * added that machine does not count.
  */
 void node_update_candidacy(struct sim_node *node);
 /*
- * Starts a node's raftd from the log and the state machine that storaged has. Does nothing while
- * storaged is down.
+ * Starts a node's raftd, which takes its initial state from storaged's log and state machine. Does
+ * nothing while storaged is down.
  */
 void node_start(struct sim *sim, struct sim_node *node);
 
@@ -450,9 +451,9 @@ void members_change(struct sim *sim);
 /* Proposes adding a removed member again. */
 void members_return(struct sim *sim, node_id id);
 /*
- * Called when the membership change at `index` is applied for the first time on any node. If the
- * change removed a member, sometimes schedules adding it again. If the change added a member,
- * sometimes replaces that member's machine with a new one.
+ * Called when the first node applies the membership change at `index`. If the change removed a
+ * member, this function sometimes schedules that member to be added again. If the change added a
+ * member, it sometimes gives that member a new machine.
  */
 void members_changed(struct sim *sim, const struct sim_node *node, raft_index index,
                      const struct raft_conf_state *before, const struct raft_conf_state *after);

@@ -14,8 +14,8 @@
 struct halt {
     pid_t tracer;
     /*
-     * The tracer writes one byte to this pipe after attaching to the process, and another byte when
-     * the test's predicate returns true.
+     * Pipe on which the tracer process reports progress. The tracer writes one byte after attaching
+     * to the traced process, and another byte when the test's predicate returns true.
      */
     int fd;
 };

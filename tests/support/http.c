@@ -122,8 +122,8 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
 static void reset_request(CURL *curl)
 {
     /*
-     * Setting CURLOPT_POSTFIELDS selects POST as a side effect. Set it before CURLOPT_HTTPGET, so
-     * that it does not override GET.
+     * Clear CURLOPT_POSTFIELDS before setting CURLOPT_HTTPGET. Any change to CURLOPT_POSTFIELDS
+     * selects POST as a side effect, which would override GET.
      */
     (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, NULL);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 0L);

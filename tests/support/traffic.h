@@ -2,8 +2,9 @@
  * Background clients that send requests to one node continuously and record their timing.
  *
  * A writer puts a new key with each request, so that every acknowledged write can be verified
- * later. A reader gets the key that was acknowledged most recently. That key must exist, so a 404
- * response means a stale read. Each client has its own thread and sends one request at a time.
+ * later. A reader requests the key whose write was acknowledged most recently. That key must exist,
+ * so a 404 response means a stale read. Each client has its own thread and sends one request at a
+ * time.
  */
 #ifndef METASTORE_TESTS_SUPPORT_TRAFFIC_H
 #define METASTORE_TESTS_SUPPORT_TRAFFIC_H

@@ -56,7 +56,11 @@ struct pairs {
     struct http_client *client;
     pthread_t thread;
     atomic_bool stopping;
-    atomic_long acked; /* Newest number acknowledged for both keys. */
+    /*
+     * The writer puts increasing numbers into two keys. This is the newest number whose writes to
+     * both keys were acknowledged.
+     */
+    atomic_long acked;
 };
 
 static void *write_pairs(void *ctx)
@@ -296,10 +300,10 @@ Test(backup, a_restore_warns_of_a_clock_that_is_behind)
 }
 
 /*
- * A restore normally derives the new revision from the clock. It warns if the backup's revision is
- * already higher than that. This test backs up and restores twice. The first round uses
- * --min-revision to raise the revision above the clock-based value. In the second round, a restore
- * without that option must therefore warn.
+ * A restore normally derives the new revision from the clock, and warns if the backup's revision is
+ * already higher than that value. This test runs two rounds of backup and restore. The first
+ * restore uses --min-revision to raise the revision above the clock-based value. The second backup
+ * thus has too high a revision, and restoring it without the option must warn.
  */
 Test(backup, a_restore_stays_above_the_minimum_revision)
 {
@@ -494,7 +498,8 @@ Test(backup, killing_storaged_yields_a_complete_backup_or_no_file)
 
         /*
          * Write new data, so that the backup needs a new snapshot. In some rounds, also suspend
-         * storaged, so that storaged is killed before it can write the snapshot.
+         * storaged. This ensures that storaged has not written the snapshot yet when the test kills
+         * it.
          */
         put_numbers(1 + round);
         if (stopped) {

@@ -180,7 +180,7 @@ Test(certificates, revocation_rejects_new_connections_and_closes_open_ones)
     ASSERT_STATUS(http_put(alice, "/k", "v", &response), 204);
     ASSERT_STATUS(http_get(bob, "/k", &response), 200);
 
-    /* The second list is in DER format, which etcd uses. */
+    /* The second certificate revocation list is in DER format, which etcd uses. */
     cr_assert_eq(shell(CA_COMMAND "-revoke bob.crt;" CA_COMMAND "-gencrl |"
                                   "openssl crl -outform DER -out next; mv next revoked"),
                  0);
@@ -287,7 +287,8 @@ Test(certificates, failed_handshakes_are_counted_and_logged_at_a_limited_rate)
     prepare();
     issue("untrusted", NULL, false);
     node_start(&node, SERVER_FILES, "--tls-client-ca", "ca.crt", NULL);
-    (void)close(http_raw_connect(node.port)); /* A TCP health check is not a failure. */
+    /* Connect and close, like a TCP health check. This must not count as a failed handshake. */
+    (void)close(http_raw_connect(node.port));
     ASSERT_STATUS(get_as("untrusted", "ca.crt", "/livez"), 0);
     wait_for_log("reason=\"self-signed certificate\"", 1);
     ASSERT_STATUS(get_as(NULL, "ca.crt", "/livez"), 0);

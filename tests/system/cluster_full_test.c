@@ -201,7 +201,7 @@ static bool put_is_accepted(unsigned at)
 
 /*
  * If a majority of the members are out of disk space, the leader rejects puts even though its own
- * disk has space. The followers need the little space that they have left to log deletes.
+ * disk has space. The followers must keep their remaining space for the log entries of deletes.
  */
 Test(cluster_full, leader_rejects_writes_when_a_majority_is_full)
 {

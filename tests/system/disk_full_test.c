@@ -274,7 +274,7 @@ Test(disk_full, worker_start_is_retried_until_space_is_freed, .timeout = 200)
 
 /*
  * A small data set never fills the disk, no matter how often it is overwritten. The Raft log, the
- * key history and old snapshots are cleaned up in time.
+ * key history and old snapshots are cleaned up before space runs out.
  */
 Test(disk_full, overwriting_one_key_never_fills_the_disk, .timeout = 200)
 {
@@ -399,9 +399,9 @@ Test(disk_full, deletes_end_a_shortage, .timeout = 200)
 
 #if MS_ROCKSDB
 /*
- * Deletes must end a disk space shortage even if the Raft log is stored in RocksDB. This case is
- * harder, because the node can only estimate the size of the log and the space needed for the next
- * snapshot.
+ * Deleting keys must end a disk space shortage even if the Raft log is stored in RocksDB. This is
+ * harder than with the WAL, because the node can only estimate the size of the log and the space
+ * needed for the next snapshot.
  */
 Test(disk_full_by_default, deletes_end_a_shortage_with_only_the_log_in_rocksdb, .timeout = 200)
 {
@@ -706,7 +706,7 @@ Test(disk_full, read_only_disk_still_serves_reads_after_a_flush)
     if (on_rocksdb()) {
         assert_read_only_disk_serves_reads(true);
     } else {
-        /* This test does not apply to the memory engine, which never flushes its state to disk. */
+        /* Nothing to test with the memory engine, because it never flushes its state to disk. */
         node_finish(&node);
     }
 }

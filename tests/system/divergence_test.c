@@ -26,7 +26,8 @@ CLUSTER_SUITE(divergence);
 
 enum {
     /*
-     * Large enough that LMDB stores the value in pages of its own, which later writes do not copy.
+     * A value of this size gets LMDB pages of its own. Later writes do not copy those pages, so the
+     * value stays in one place.
      */
     VALUE_BYTES = 8192,
     /* Memory mappings above this size are a sanitizer's shadow memory. */
@@ -95,8 +96,8 @@ static bool lists_alarm(size_t at, bool wanted)
 
 /*
  * Waits until every member has passed a state check, which compares the members' state hashes.
- * Afterward, any two members can outvote the third. The wait is needed because a member whose state
- * came from a snapshot does not count toward a majority until it has passed a check.
+ * Until a member has passed one, its hash does not count toward a majority if its state came from a
+ * snapshot. After this wait, any two members can therefore outvote the third.
  */
 static void wait_confirmed(void)
 {
@@ -367,9 +368,9 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
 }
 
 /*
- * Simulates a diverged member that crashed before its state hash was committed. Such a member
- * leaves behind an empty quarantine file (the file that marks its state as diverged), so the test
- * creates one.
+ * Simulates a member that found its state to be diverged, but crashed before its report of the
+ * state hash was committed to the Raft log. Such a member leaves behind an empty quarantine file,
+ * which marks its state as diverged. The test creates that file.
  */
 Test(divergence, member_that_restarts_in_quarantine_raises_its_alarm)
 {
@@ -407,8 +408,8 @@ Test(divergence, learner_is_repaired)
 }
 
 /*
- * The three members have three different states. One of them then falls so far behind that it needs
- * a snapshot from the leader.
+ * All three members have different states, so no state has a majority. One member then falls so far
+ * behind that it needs a snapshot from the leader.
  */
 Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
 {
@@ -445,8 +446,8 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
                  admin_status_number(node_at(i), "first_index") > applied + 10);
     }
     /*
-     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
-     * compacted entries.
+     * Restart raftd to clear its cache of log entries. Without the cache, raftd no longer has the
+     * compacted entries and must send a snapshot.
      */
     (void)admin_kill_worker(node_at(0), "raftd", SIGKILL);
     (void)admin_kill_worker(node_at(2), "raftd", SIGKILL);
@@ -459,12 +460,15 @@ Test(divergence, members_catch_up_from_a_snapshot_during_a_dispute)
 }
 
 /*
- * Corrupts the first block of each SST file that holds keys on a stopped member, and then starts
- * the member.
+ * Corrupts the RocksDB files of a stopped member, and then starts the member. The corruption is in
+ * the first block of each SST file that holds keys.
  */
 static void start_with_corrupt_sst(size_t at)
 {
-    /* The property "rocksdb.column.family.name", followed by its value. */
+    /*
+     * Text that identifies an SST file of the column family "versions". It is the end of the
+     * property name "rocksdb.column.family.name", directly followed by the property's value.
+     */
     static const char property[] = "nameversions";
     static char bytes[1 << 20];
     char pattern[FILES_PATH_BYTES];
@@ -523,9 +527,9 @@ Test(divergence, corrupt_sst_is_repaired_when_a_read_or_the_startup_finds_it)
     assert_corruption_repaired(0);
 
     /*
-     * Write the value again, so that the next startup has writes to replay. The repair flushed the
-     * earlier value to an SST file, which the test corrupts next. Replaying the writes reads that
-     * file, so the startup finds the corruption.
+     * Make the next startup itself find the corruption. The repair flushed the value to an SST
+     * file, which the test corrupts next. Writing the value again gives the startup writes to
+     * replay, and replaying them reads that file.
      */
     put_value();
     put_value();
@@ -554,8 +558,9 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
 }
 
 /*
- * A lease id is corrupted and then saved in a snapshot. The snapshot can still be loaded, but
- * revoking the lease fails in every state that is built from it.
+ * A lease id is corrupted and then saved in a snapshot. The snapshot can still be loaded, so the
+ * corruption shows only when the lease is revoked. That revocation fails in every state that is
+ * built from the snapshot.
  */
 Test(divergence, corruption_in_a_snapshot_is_repaired_when_an_apply_finds_it)
 {

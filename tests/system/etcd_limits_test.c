@@ -85,8 +85,8 @@ static void scan_many_keys(void)
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
     /*
-     * The same large transaction is rejected if it contains a write, because only a read-only
-     * transaction can be executed in small steps.
+     * The same large transaction is rejected if it contains a write. A transaction that writes
+     * cannot be executed in small steps, as a read-only one can.
      */
     ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
                                             "{\"request_put\":{\"key\":\"eA==\"}}]}")),
@@ -112,8 +112,9 @@ static void read_large_values(void)
 }
 
 /*
- * Returns a range request. Its start key is the longest allowed key plus one zero byte. That
- * longest key consists of tildes, and "~~~" is "fn5+" in base64.
+ * Returns a range request whose start key is one byte too long to be a key: the longest allowed
+ * key, followed by a zero byte. The longest key consists of tildes. The request is in JSON, so each
+ * "~~~" appears as "fn5+" (base64).
  */
 static const char *range_after_longest_key(void)
 {
@@ -272,7 +273,10 @@ Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"2\"");
     waiter = begin_call("/v3/election/campaign", "{\"name\":\"TA==\",\"lease\":3}");
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"3\"");
-    /* The response to this write also proves that apid has the results of the earlier writes. */
+    /*
+     * Release the lock. Once this write has a response, apid must also have received the results of
+     * all earlier writes.
+     */
     ASSERT_STATUS(call("/v3/lock/unlock", "{\"key\":\"TC8x\"}"), 200);
     (void)http_raw_read(promoted, text, sizeof("HTTP/1.1 200"), NODE_DEADLINE_MS, &closed);
     cr_assert_str_eq(text, "HTTP/1.1 200");
@@ -280,8 +284,8 @@ Test(etcd_limits, a_restarted_apid_dequeues_waiters_but_not_holders)
     (void)admin_wait_replaced(&node, "apid", admin_kill_worker(&node, "apid", SIGKILL));
     await("/v3/kv/range", "{" ALL_KEYS "}", "\"count\":\"1\"");
     /*
-     * The new apid may have proposed deleting the keys of lock waiters. Make one more write. Once
-     * that write completes, all of those earlier proposals have been applied.
+     * The new apid may have proposed deleting the keys of lock waiters. Make one more write to wait
+     * for those proposals. Once that write completes, they have all been applied.
      */
     ASSERT_STATUS(call("/v3/lease/grant", "{\"TTL\":600,\"ID\":4}"), 200);
     ASSERT_STATUS(call("/v3/kv/range", "{" ALL_KEYS "}"), 200);

@@ -1,6 +1,6 @@
 /*
- * Tests what a node exposes: the protection against web pages, the listener for metrics, and the
- * warning about an unprotected client port.
+ * Tests a node's network exposure: the rejection of requests from malicious web pages, the metrics
+ * listener, and the warning about an unprotected client port.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -48,15 +48,18 @@ Test(exposure, a_foreign_host_name_is_rejected_in_every_http_api)
     ASSERT_STATUS(send_with("GET", "/ui/", NULL, host), 421);
     ASSERT_STATUS(send_with("POST", "/v3/kv/deleterange", DELETE_ALL, host), 421);
     /*
-     * gRPC requests over HTTP/2 skip the Host check. A request that only has the gRPC content type
-     * must still be checked, because a web page can set any content type.
+     * Real gRPC requests, which use HTTP/2, skip the Host check. The gRPC content type alone must
+     * not be enough to skip it, because a web page can set any content type.
      */
     ASSERT_STATUS(get_with("/k", host, "Content-Type: application/grpc"), 421);
     ASSERT_STATUS(send_with("GET", "/k", NULL, "Host: localhost"), 200);
     node_finish(&node);
 }
 
-/* HAProxy sends such health checks. */
+/*
+ * An HTTP/1.0 request without a Host header must be accepted, because HAProxy sends its health
+ * checks in this form.
+ */
 Test(exposure, http_1_0_needs_no_host)
 {
     static const char bare[] = "GET /livez HTTP/1.0\r\n\r\n";

@@ -249,7 +249,10 @@ Test(http2, rapid_reset_is_harmless)
     node_finish(&node);
 }
 
-/* Floods the node with frames that cost the client nothing and do no useful work. */
+/*
+ * Floods the node with frames that are cheap for the client to send and that request no useful
+ * work.
+ */
 Test(http2, flood_of_no_op_frames_gets_goaway)
 {
     static const struct {
@@ -405,8 +408,8 @@ Test(http2, unread_watch_events_are_bounded)
 }
 
 /*
- * Many clients observe an election whose leader key is deleted. Each observer cancels its watch
- * while the delete event is still being delivered to the other observers.
+ * Many clients observe an election, and then the leader's key is deleted. Each observer reacts by
+ * canceling its watch, while the delete event is still being delivered to the other observers.
  */
 Test(http2, many_observers_lose_their_leader)
 {

@@ -1,8 +1,9 @@
 /*
- * Interrupts a node at each step of discarding the corrupt start of its Raft log (see
- * storaged/README.md). The node first saves its state. It then writes a log record which says that
- * the state is saved. If the interruption comes after that record, the node must recover. Otherwise
- * the node must fail to start and must not destroy any data.
+ * A node can discard the oldest part of its Raft log if that part is corrupt (see
+ * storaged/README.md). These tests interrupt the node at each step of that repair. The node first
+ * saves its state. It then writes a log record which says that the state is saved. If the
+ * interruption comes after that record, the node must recover. Otherwise the node must fail to
+ * start and must not destroy any data.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -80,8 +81,8 @@ static const char *key_of(int number)
 }
 
 /*
- * Corrupts the entries in the middle of the Raft log, which are the first entries that the binary
- * search of a term lookup reads. Calling this function again undoes the corruption.
+ * Corrupts the entries in the middle of the Raft log. A term lookup is a binary search, so it reads
+ * these entries first. Calling this function again undoes the corruption.
  */
 static void flip_bits(void)
 {

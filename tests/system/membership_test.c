@@ -190,9 +190,9 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 }
 
 /*
- * A single node must stay available after a second member is added, even if that member never
- * connects. The test adds the member with a wrong URL. When the member starts, it announces its
- * real address and joins.
+ * A single node must stay available after a second member is added, even while that member cannot
+ * be reached. To make it unreachable, the test adds the member with a wrong URL. The member is
+ * started later, announces its real address and joins.
  */
 Test(membership, single_node_stays_available_until_the_second_joins)
 {
@@ -280,8 +280,8 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
 /* ---- members with different limits ---- */
 
 /*
- * A member must replicate any entry that another member accepted, even if the entry exceeds the
- * replicating member's request size limit.
+ * Members can have different request size limits. An entry that one member accepted must be
+ * replicated even by the members whose own limit it exceeds.
  */
 Test(membership, members_follow_one_that_accepts_larger_requests)
 {
@@ -290,8 +290,9 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
     memset(value, 'v', sizeof(value) - 1);
     request_limits[1] = "8388608";
     /*
-     * The supervisor must not replace the storaged that this test suspends, and a slow write of the
-     * large value must not move the leadership.
+     * Raise two timeouts. The long liveness deadline keeps the supervisor from replacing the
+     * storaged that this test suspends. The long election timeout keeps a slow write of the large
+     * value from causing a leader change.
      */
     environment = (const char *const[]){"METASTORE_LIVENESS_DEADLINE=10m",
                                         "METASTORE_ELECTION_TIMEOUT=5s", NULL};
@@ -312,8 +313,9 @@ Test(membership, members_follow_one_that_accepts_larger_requests)
         ASSERT_STATUS(http_put(peers[i].client, "/other", value, &response), 413);
     }
     /*
-     * While storaged is suspended, raftd can send it only part of the large entry. The first
-     * iteration then kills storaged, and the second iteration kills raftd.
+     * Interrupt the transfer of a large entry from raftd to storaged. Suspending storaged ensures
+     * that raftd can send only part of the entry. The first iteration then kills storaged, and the
+     * second iteration kills raftd.
      */
     for (unsigned i = 0; i < 2; i++) {
         pid_t storaged = admin_kill_worker(&peers[3].node, "storaged", SIGSTOP);

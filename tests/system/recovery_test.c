@@ -15,8 +15,8 @@
 
 SYSTEM_SUITE(recovery);
 /*
- * Tests specific to the files of the memory engine and the WAL. The `recovery` suite, in contrast,
- * also runs on RocksDB.
+ * Tests that run only with the default storage (the memory engine and the WAL), because they depend
+ * on its files. The tests of the `recovery` suite also run on RocksDB.
  */
 SYSTEM_SUITE(recovery_by_default);
 
@@ -195,9 +195,9 @@ static void in_memory_dir(const char *line)
 }
 
 /*
- * Removes files from --memory-dir, as systemd-logind does with a user's files in /dev/shm at
- * logout. The node must keep its data, no matter which files are removed or which process notices
- * first. A new apid must be able to read that data.
+ * Removes files from --memory-dir and checks that the node keeps its data and that a restarted apid
+ * can read it. This must work no matter which files are removed or which process notices first.
+ * Such removals do happen: systemd-logind removes a user's files from /dev/shm at logout.
  */
 static void expect_rebuild(const char *removal, const char *victim)
 {

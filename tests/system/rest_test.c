@@ -97,7 +97,10 @@ Test(rest, keys_are_any_bytes)
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         char value[32];
 
-        /* "//" and "/%2f" are the same key, so the later write wins. */
+        /*
+         * The paths "/%2f" and "//" name the same key. "//" is written later, so both paths return
+         * its value.
+         */
         (void)snprintf(value, sizeof(value), "value %zu", strcmp(paths[i], "/%2f") == 0 ? 7 : i);
         ASSERT_STATUS(http_get(client, paths[i], &response), 200);
         cr_assert_str_eq(response.body, value, "%s", paths[i]);
@@ -388,8 +391,9 @@ Test(rest, wrong_list_parameters_are_rejected)
 
         (void)snprintf(path, sizeof(path), "/n/?prefix=true&%s", queries[i]);
         /*
-         * Two of the queries are allowed to succeed. The server can reduce limit=10001 to its
-         * maximum, and it can accept the repeated "prefix" parameter.
+         * The server may accept two of the queries instead of rejecting them. It can lower
+         * limit=10001 to its maximum limit. It can also accept prefix=maybe, which repeats the
+         * "prefix" parameter.
          */
         if (http_get(client, path, &response) != 200) {
             cr_assert_eq(response.status, 400, "%s: %d", queries[i], response.status);

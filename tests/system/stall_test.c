@@ -158,9 +158,10 @@ static double read_index_count(size_t at)
 }
 
 /*
- * Waits until the leader serves reads from its lease, that is, until reads succeed for a while
- * without ReadIndex requests. This takes time after startup. A quorum must first confirm the lease,
- * and each membership change during bootstrap interrupts it.
+ * Waits until the leader serves reads under its leader lease. The test detects this when reads
+ * succeed for a while without ReadIndex requests. This takes time after startup, because a quorum
+ * must first confirm the lease, and each membership change during bootstrap revokes the lease
+ * again.
  */
 static void wait_lease(struct traffic *reader, size_t leader)
 {

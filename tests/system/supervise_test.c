@@ -357,7 +357,10 @@ Test(supervise, repeated_signals_do_not_change_the_exit_status)
         /* Run a backup, so that the supervisor starts its threads. */
         (void)snprintf(line, sizeof(line), "backup %s/backup-%d", node.dir, round);
         admin_command(&node, line, text, sizeof(text));
-        /* A sanitizer handles signals so slowly that an unpaced flood starves the process. */
+        /*
+         * In a sanitizer build, wait 1 ms between signals. Signal handling is so slow there that
+         * the node would otherwise make no progress.
+         */
         while (poll(&end, 1, node_is_sanitized() ? 1 : 0) == 0) {
             cr_assert_eq(kill(node.pid, SIGTERM), 0);
         }
@@ -379,7 +382,10 @@ Test(supervise, sigint_is_a_graceful_stop)
     node_finish(&node);
 }
 
-/* Container init programs signal the process group, and systemd signals every process. */
+/*
+ * SIGTERM can also reach the workers directly. A container's init program signals the whole process
+ * group, and systemd signals every process of the service.
+ */
 Test(supervise, sigterm_to_every_process_is_a_graceful_stop)
 {
     node_start(&node, NULL);

@@ -20,8 +20,8 @@ Test(upgrade, older_build_stops_when_it_receives_a_newer_snapshot)
         put(1, "/k", "v");
     }
     /*
-     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
-     * compacted entries.
+     * Restart raftd to clear its cache of log entries. The compacted entries are then unavailable,
+     * so raftd must send a snapshot.
      */
     (void)admin_kill_worker(&peers[1].node, "raftd", SIGKILL);
     put(1, "/k", "v");

@@ -75,8 +75,9 @@ void *v3_list_add(struct v3_arena *arena, struct v3_list *list, size_t item_byte
     size_t count = list->count;
 
     /*
-     * Grow the list if it is full. The capacity is not stored: it starts at LIST_CAPACITY_MIN and
-     * doubles, so a full list has a count that is a power of two.
+     * Grow the list if it is full. The capacity is not stored, but it is always a power of two,
+     * because it starts at LIST_CAPACITY_MIN and doubles. The count therefore shows whether the
+     * list is full.
      */
     if (count == 0 || (count >= LIST_CAPACITY_MIN && (count & (count - 1)) == 0)) {
         size_t capacity = count == 0 ? LIST_CAPACITY_MIN : count * 2;

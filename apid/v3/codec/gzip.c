@@ -47,8 +47,9 @@ static int grow(struct output *output, size_t wanted)
 }
 
 /*
- * Decompresses until the output buffer is full or a gzip member ends. (A gzip file is a series of
- * members, each compressed separately.) Sets *is_complete at the end of the last member.
+ * Decompresses until the output buffer is full or the current gzip member ends. A "member" is one
+ * of the separately compressed parts of a gzip file. Sets *is_complete at the end of the last
+ * member.
  */
 static int inflate_some(z_stream *stream, struct output *output, bool *is_complete)
 {

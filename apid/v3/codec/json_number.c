@@ -21,9 +21,9 @@ static bool is_digit(uint8_t byte)
 }
 
 /*
- * Appends a decimal digit to number->magnitude. Zeros are only counted in *zeros, and are appended
- * when a nonzero digit follows. Trailing zeros are thus never appended and cannot cause an
- * overflow. The caller adds them to the exponent.
+ * Appends a decimal digit to number->magnitude. A zero is not appended at once, but only counted in
+ * *zeros. The counted zeros are appended when a nonzero digit follows. Trailing zeros therefore
+ * cannot overflow the magnitude, and the caller adds their count to the exponent.
  */
 static void add_digit(struct number *number, long *zeros, unsigned digit)
 {

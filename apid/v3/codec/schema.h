@@ -39,12 +39,16 @@ struct v3_field {
      */
     bool is_case;
     uint16_t offset;
-    uint16_t which_offset; /* Offset of the message's `which` member, for a oneof case. */
-    uint16_t item_bytes;   /* Size of one item, for a repeated field. */
+    /*
+     * If the field belongs to a oneof, the offset of the `which` member that tells which field of
+     * the oneof is set.
+     */
+    uint16_t which_offset;
+    uint16_t item_bytes; /* Size of one item, for a repeated field. */
     uint16_t name_bytes;
     /*
-     * The field's JSON name with quotes and a colon, such as "\"lease\":". name_bytes excludes the
-     * quotes and the colon.
+     * The field's JSON name with quotes and a colon, such as "\"lease\":". name_bytes is the length
+     * of the name alone, without the quotes and the colon.
      */
     const char *json_name;
     const struct v3_type *type;               /* Message type of a V3_SUB field. */

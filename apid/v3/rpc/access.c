@@ -1,6 +1,9 @@
 #include "apid/v3/rpc/access.h"
 
-/* What a method requires before its handler runs. The store then checks the keys and leases. */
+/*
+ * The authorization that a method requires before its handler runs. Permissions for particular keys
+ * and leases are checked later, by the store.
+ */
 struct rule {
     enum ms_auth_need need;
     bool is_public;
@@ -8,8 +11,9 @@ struct rule {
 };
 
 /*
- * A method that is not listed requires the root role. Membership changes are linearizable, because
- * a member that is still catching up might not know that authentication is enabled.
+ * The access rule of each method. A method that is not listed requires the root role. Before a
+ * membership change is authorized, this member waits for all committed changes (is_linearizable). A
+ * member that is still catching up might otherwise not know that authentication is enabled.
  */
 static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_AUTHENTICATE] = {.is_public = true},
@@ -50,7 +54,10 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_MEMBER_PROMOTE] = {MS_NEED_ROOT, .is_linearizable = true},
 };
 
-/* Returns the request's message for creating a watch, or NULL if it is another kind of request. */
+/*
+ * If the RPC's current request creates a watch, returns its create_request field. Otherwise returns
+ * NULL.
+ */
 static const struct v3_watch_create_request *watch_creation(const struct rpc *rpc)
 {
     const struct v3_watch_request *request = rpc->request;

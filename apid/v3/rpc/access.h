@@ -7,9 +7,11 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
- * Sets rpc->user and calls rpc->handler, possibly later. Rejects the call instead if the user is
- * unknown or must not call the method. The handler of Watch is called even for a rejected request
- * to create a watch, with the reason in rpc->denial.
+ * Sets rpc->user and calls rpc->handler, possibly later. If the user is unknown or lacks permission
+ * for the method, rejects the call instead.
+ *
+ * A request to create a watch is an exception. The handler is called even if that request is
+ * denied, and finds the reason in rpc->denial.
  */
 void access_serve(struct rpc *rpc);
 

@@ -43,8 +43,8 @@ struct v3 {
     struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */
     struct ms_queue streams;    /* All long-lived calls; see streams.h. */
     /*
-     * Why this member could not serve current data, if at all, when the long-lived calls were last
-     * checked.
+     * The outage that was in effect, if any, when the long-lived calls were last checked. During an
+     * outage, this member cannot serve current data.
      */
     enum ms_outage outage;
     bool has_leader;           /* Whether there was a leader at the last check. */
@@ -54,7 +54,7 @@ struct v3 {
      * closing them.
      */
     struct ms_instant keepalive_at;
-    /* No long-lived call has a deadline before this time. 0 if no such call has a deadline. */
+    /* Lower bound on the deadlines of all long-lived calls, or 0 if none of them has a deadline. */
     struct ms_instant earliest_deadline;
     size_t renewals; /* Number of lease renewals in progress. */
     /* True once apid has started shutting down. Long-lived calls are then ended. */
@@ -64,13 +64,13 @@ struct v3 {
      * run.
      */
     struct ms_queue yielded;
-    /* Calls that wait for a later event loop iteration to decompress a request. */
+    /* Calls whose request will be decompressed in a later event loop iteration. */
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;
     size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
     /*
-     * Tickets whose Lock or Campaign call has ended. A ticket tracks the key that such a call wrote
-     * to wait for the lock. That key might still have to be deleted.
+     * Tickets of Lock and Campaign calls that have ended. Each such call wrote a key to wait for
+     * the lock. Its ticket tracks that key, which might still have to be deleted.
      */
     struct ms_queue abandoned_tickets;
     size_t abandoned_count;

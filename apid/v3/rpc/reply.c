@@ -17,8 +17,8 @@ bool reply_is_grpc(const struct reply *reply)
 /* ---- messages ---------------------------------------------------------------------------- */
 
 /*
- * Text that the JSON gateway writes before and after a message. A gRPC message has a binary prefix
- * instead.
+ * Text that the JSON gateway writes before and after each message. gRPC does not use this text, and
+ * starts each message with a binary prefix instead.
  */
 struct envelope {
     const char *prefix;

@@ -35,8 +35,8 @@ struct reply {
 bool reply_is_grpc(const struct reply *reply);
 
 /*
- * Builds the complete response to a unary call. Returns false if the limit on unsent responses
- * would be exceeded.
+ * Builds the complete response to a unary call. Returns false if the response would exceed the
+ * memory limit for responses that have not been sent yet.
  */
 bool reply_message(const struct reply *reply, const void *message, struct response *out);
 

@@ -59,7 +59,10 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 static bool learner_serves(const struct rpc *rpc)
 {
     switch (rpc->reply.call->id) {
-    case V3_CALL_AUTHENTICATE: /* A client must log in before it can make the other calls. */
+    /*
+     * A learner must serve logins, because a client must log in before it can make the other calls.
+     */
+    case V3_CALL_AUTHENTICATE:
     case V3_CALL_STATUS:
     case V3_CALL_SNAPSHOT:
     case V3_CALL_HEALTH_CHECK:
@@ -90,9 +93,9 @@ static void serve(struct rpc *rpc)
 }
 
 /*
- * Returns true if the request exceeds the size limit. The limit applies to the request's size in
- * protobuf, even if it arrived as JSON. That size is closer to the size of the resulting Raft log
- * entry.
+ * Returns true if the request exceeds the size limit. A request that arrived as JSON is measured by
+ * the size that it would have in protobuf, because that size is closer to the size of the resulting
+ * Raft log entry.
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
@@ -182,8 +185,8 @@ static bool process_next_request(struct rpc *rpc)
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
         /*
-         * The JSON body is used up, so there is no further request. Only a body that was empty from
-         * the start counts as one empty request.
+         * The JSON body has been fully processed, so there is no further request. The has_processed
+         * check lets a body that was empty from the start count as one empty request.
          */
         return false;
     }
@@ -285,9 +288,9 @@ void requests_resume(struct v3 *v3)
 /* ---- buffering request data ---- */
 
 /*
- * Returns the total size of the complete gRPC messages at the front of `body`. If a message's
- * prefix announces a size above the limit, returns len_bytes, as if the message were complete. The
- * caller then rejects that message without waiting for the rest of it.
+ * Returns the total size of the complete gRPC messages at the front of `body`. If the length prefix
+ * of a message exceeds the size limit, treats all of `body` as complete and returns len_bytes. The
+ * caller can then reject the oversized message without waiting for the rest of it.
  */
 static size_t complete_message_bytes(const struct rpc *rpc, const uint8_t *body, size_t len_bytes)
 {
@@ -367,8 +370,8 @@ static void on_sent(void *memory)
 {
     struct rpc *rpc = memory;
     /*
-     * Read is_busy before calling rpc->on_sent. If a request is in progress, that callback can end
-     * the RPC and free it.
+     * Save is_busy now, because `rpc` may not exist after the call to rpc->on_sent. If a request is
+     * in progress, that callback can end the RPC and free it.
      */
     const bool was_busy = rpc->is_busy;
 
@@ -414,8 +417,8 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
             rpc_reject(rpc, V3_ERROR_STREAMS);
         } else if (rpc->requires_leader && rpc_raft_status(v3)->leader == 0) {
             /*
-             * Reject the stream now instead of waiting for its first request, which might never
-             * arrive.
+             * The client requires a leader, and there is none. Reject the stream now instead of
+             * waiting for its first request, which might never arrive.
              */
             rpc_reject(rpc, V3_ERROR_NO_LEADER);
         } else if (!streams_end_for_outage(rpc)) {

@@ -343,8 +343,8 @@ const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
     struct ms_raft_status now;
 
     /*
-     * Ignore a new Raft status if its term is lower than in the previous one, because clients stop
-     * using a member whose term decreases. raftd can report such a term while it restarts.
+     * Ignore a new Raft status whose term is lower than the previous status's term, because clients
+     * stop using a member whose term decreases. raftd can report a lower term while it restarts.
      */
     if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
         /*

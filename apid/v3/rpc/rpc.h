@@ -52,8 +52,8 @@ struct rpc {
      * only to long-lived RPCs.
      */
     /*
-     * Called when the cluster gains or loses its leader. Also called when this member becomes
-     * unable, or able again, to serve current data (an outage begins or ends).
+     * Called when the cluster gains or loses its leader, and when an outage begins or ends. An
+     * outage is a period in which this member cannot serve current data.
      */
     void (*on_health_change)(struct rpc *rpc);
     /* Called when all output has been sent and no store call is pending. */
@@ -61,7 +61,8 @@ struct rpc {
     /* Called when the current request completes or the call ends. */
     void (*on_request_end)(struct rpc *rpc);
     void (*on_call_end)(struct rpc *rpc); /* Called when the call ends for any reason. */
-    bool stays_open; /* If true, the stream stays open after the client's last request. */
+    /* If true, the stream stays open after the client has finished sending requests. */
+    bool stays_open;
     /*
      * True while the service waits for a store call that it started without the rpc_*() functions.
      * Such a store call is not recorded in pending_call.
@@ -72,8 +73,8 @@ struct rpc {
     struct ms_instant started;
     uint64_t timeout_ms;
     /*
-     * Deadline for range scans. It is the client's deadline if the client is willing to wait longer
-     * than the node's request timeout. Otherwise it is 0.
+     * Extended deadline for range scans, or 0 for none. It is set to the client's deadline if the
+     * client is willing to wait longer than the node's request timeout.
      */
     struct ms_instant scan_deadline;
     /* ---- private to rpc.c, requests.c and streams.c ---- */
@@ -85,8 +86,8 @@ struct rpc {
      */
     uint8_t *inbox;
     /*
-     * Owned buffer that holds the current request when that request is outside the `inbox` buffer.
-     * It is either a former `inbox` buffer or a decompressed message.
+     * Owned buffer that holds the current request, if the request is not in `inbox`. This buffer
+     * either holds a decompressed message, or was the `inbox` until a new one replaced it.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */
@@ -110,7 +111,8 @@ struct rpc {
     struct ms_instant deadline; /* Client deadline of a long-lived call, or 0 for none. */
     rpc_next *next;
     struct store_call *pending_call; /* The store call in progress, or NULL. */
-    struct auth_call *auth_call;     /* The latest call of apid/auth/ for this request, or NULL. */
+    /* This request's latest call into the authentication module (apid/auth/), or NULL. */
+    struct auth_call *auth_call;
     union {
         struct store_proposal proposal;
         struct store_read_request read_request;
@@ -147,8 +149,8 @@ void rpc_read_barrier(struct rpc *rpc, rpc_next *next);
 void rpc_read_leases(struct rpc *rpc, rpc_next *next);
 
 /*
- * Asks the leader for the remaining time of a lease. The lease information must come from an
- * earlier rpc_read_leases().
+ * Asks the leader for the remaining time of a lease. `info` describes the lease, and must come from
+ * an earlier call of rpc_read_leases().
  */
 void rpc_read_lease_time(struct rpc *rpc, const struct ms_lease_info *info, rpc_next *next);
 
@@ -165,8 +167,9 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
 void rpc_read_backup(struct rpc *rpc, rpc_next *next);
 
 /*
- * Prepares a call of apid/auth/ whose result is handled like that of a store operation. If memory
- * is exhausted, ends the RPC with an error and returns NULL.
+ * Prepares a call into the authentication module (apid/auth/). The call's result is handled like
+ * the result of a store operation. If memory is exhausted, ends the RPC with an error and returns
+ * NULL.
  */
 struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next);
 
@@ -231,7 +234,7 @@ bool rpc_is_long_lived(const struct v3_call *call);
 /* Returns true if the request has the metadata `hasleader: true`. */
 bool rpc_has_require_leader_header(struct http_exchange *exchange);
 
-/* Runs on_request_end and frees the memory of the current request. */
+/* Calls the service's on_request_end callback, and frees the memory of the current request. */
 void rpc_release_request(struct rpc *rpc);
 
 /*

@@ -26,8 +26,8 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
         /*
-         * End a watch only if the outage affects this member alone. As in etcd, a watch stays open
-         * while there is no leader, for example during a partition.
+         * End a watch only if the outage affects this member alone. A missing leader, for example
+         * during a partition, is not such an outage. As in etcd, the watch then stays open.
          */
         return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:
@@ -97,8 +97,9 @@ static void end_if_expired(struct rpc *rpc)
  * Sends a space character on a proxied JSON stream, so that the proxy does not close the stream as
  * idle. JSON allows whitespace between messages.
  *
- * The space would break a client that expects exactly one message per HTTP chunk. Such a client
- * already fails behind a proxy, because proxies do not preserve chunk boundaries.
+ * The space is not a problem even for a client that expects exactly one message per HTTP chunk.
+ * Such a client cannot work behind a proxy anyway, because proxies do not preserve chunk
+ * boundaries.
  */
 static void keep_proxy_alive(struct rpc *rpc)
 {

@@ -14,17 +14,18 @@
 void streams_add(struct rpc *rpc, uint64_t timeout_ms);
 
 /*
- * Ends the RPC with the status Unavailable if it needs current data and this member has an outage
- * (see store_outage()). Returns true if the RPC was ended.
+ * Ends the RPC with the status Unavailable if the RPC needs current data and this member cannot
+ * serve current data (see store_outage()). Returns true if the RPC was ended.
  *
- * A missing leader does not end a watch, unless the client sent `hasleader: true`.
+ * As an exception, a watch stays open while the cluster has no leader, unless its client sent
+ * `hasleader: true`.
  */
 bool streams_end_for_outage(struct rpc *rpc);
 
 /*
- * Ends the long-lived calls that have passed their deadline or are affected by an outage, and runs
- * the on_health_change callbacks. During a graceful shutdown, ends every long-lived call that is
- * not waiting for the store.
+ * Ends each long-lived call whose deadline has passed or that an outage affects. Also runs the
+ * on_health_change callbacks. During a graceful shutdown, ends every long-lived call that is not
+ * waiting for the store.
  */
 void streams_poll(struct v3 *v3, struct ms_instant now);
 

@@ -18,7 +18,10 @@ static struct v3_response_header *current_header(struct rpc *rpc)
 
 /* ---- changes ---- */
 
-/* The responses to all changes have the same layout, with only a header. */
+/*
+ * Responds to any change of the users, roles or permissions. One response type serves for all such
+ * changes, because each response holds only a header.
+ */
 static void on_changed(struct rpc *rpc, const struct store_result *result)
 {
     rpc_respond(rpc,
@@ -141,7 +144,9 @@ static void on_hashed(struct rpc *rpc, const struct store_result *result)
     propose_change(rpc, change);
 }
 
-/* Proposes the change with a hash that the client has computed. As in etcd, it is base64-encoded.
+/*
+ * Proposes the change with a password hash that the client has computed. As in etcd, the client
+ * sends the hash in base64.
  */
 static void propose_with_hash(struct rpc *rpc, struct ms_auth_change *change, struct v3_span text)
 {
@@ -230,8 +235,8 @@ void v3_auth_status(struct rpc *rpc)
 }
 
 /*
- * Responds with the user or role that each row names. The responses of UserGet, UserList and
- * RoleList have the same layout.
+ * Responds with a list of user or role names, one from each of the given rows of the auth state.
+ * This works for UserGet, UserList and RoleList, because their responses have the same layout.
  */
 static void respond_with_names(struct rpc *rpc, struct ms_auth_rows rows)
 {

@@ -16,11 +16,12 @@ struct candidate {
     struct v3_campaign_request request;
     /* Manages this call's key in the wait queue (see ticket.h). NULL until the call has a lease. */
     struct ticket *ticket;
-    /* The state of the candidate's key after the last ticket_write(). */
+    /* The state of this call's key in the wait queue, as of the last ticket_write(). */
     struct ticket_position position;
     /*
-     * The two parts of the transaction that reads the wait queue. The compare checks that this
-     * call's key is still queued. The operation finds the key just ahead of it.
+     * The two parts of the transaction that reads the queue of clients waiting for the lock.
+     * `is_queued` checks that this call's key is still in the queue. `predecessor` finds the key
+     * just ahead of this call's key.
      */
     struct ms_compare is_queued;
     struct ms_op predecessor;
@@ -91,8 +92,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 
     if ((result->op->flags & MS_OP_RESULT_SUCCEEDED) == 0) {
         /*
-         * This call's key in the lock's wait queue was deleted, or another call overwrote it, so
-         * write the key again. That write fails if the lease no longer exists.
+         * Write this call's key in the lock's wait queue again, because the key was deleted, or was
+         * overwritten by another call. The write fails if the lease no longer exists.
          */
         ticket_write(candidate->ticket);
     } else if (!get_last_read_key(result->op, &predecessor)) {
@@ -105,8 +106,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Reads the key just ahead of this call's key in the lock's wait queue. The read runs only if this
- * call's key is unchanged.
+ * Reads the preceding key in the lock's wait queue. The read is part of a transaction, and runs
+ * only if this Lock or Campaign call's own key is unchanged.
  */
 static void read_predecessor(struct rpc *rpc)
 {

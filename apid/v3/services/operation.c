@@ -16,9 +16,10 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Converts a Range filter such as max_mod_revision to an unsigned upper bound, where 0 means no
- * limit. A negative filter must match no key, but no upper bound has that effect. For a negative
- * filter, the function therefore sets the lower bound *lower to UINT64_MAX.
+ * Converts a Range filter such as max_mod_revision to an unsigned upper bound. A negative filter
+ * must match no key. An upper bound cannot express that, because the bound 0 means no limit. For a
+ * negative filter, the function therefore excludes all keys by setting the lower bound *lower to
+ * UINT64_MAX.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
 {
@@ -81,8 +82,8 @@ void v3_delete_operation(const struct v3_delete_range_request *request, struct m
 }
 
 /*
- * Returns the number that a comparison compares against. The operand is a protobuf oneof, and the
- * result is 0 if the client set a field of it other than `wanted`.
+ * Returns the numeric operand of a comparison. The operand is a protobuf oneof, and `wanted`
+ * selects the field to read. Returns 0 if the client did not set that field.
  */
 static uint64_t operand_of(const struct v3_compare *compare, enum v3_which wanted)
 {

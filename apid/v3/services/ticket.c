@@ -25,7 +25,11 @@ struct ticket {
     /* The state of the ticket's key after the last ticket_write(). */
     struct ticket_position position;
     bool must_withdraw;
-    uint32_t slot;   /* The key's slot in the ticket table, or TICKET_NO_SLOT. */
+    /*
+     * Where the key is recorded in the table of pending Lock and Campaign keys (ticket_table.h), or
+     * TICKET_NO_SLOT.
+     */
+    uint32_t slot;
     bool is_pending; /* True while `proposal` is pending in the store. */
     /*
      * Node in the v3->abandoned_tickets queue. This struct joins that queue when its Lock or
@@ -84,8 +88,9 @@ struct ms_key_range ticket_key(const struct ticket *ticket)
 }
 
 /*
- * Sets whether the ticket's key must be deleted if the call ends without the lock. Updates the
- * ticket table to match.
+ * Sets whether the ticket's key must be deleted if the Lock or Campaign call ends without getting
+ * the lock. Such keys are also recorded in the ticket table, so this function adds or removes the
+ * record.
  */
 static void set_must_withdraw(struct ticket *ticket, bool must_withdraw)
 {
@@ -140,9 +145,9 @@ static void on_withdrawn(void *ctx, const struct store_result *result)
 }
 
 /*
- * Proposes to delete the key that a Lock or Campaign call wrote and that `ticket` tracks. If no
- * deletion is needed, frees the ticket instead. The call must have ended, and the ticket must have
- * no pending proposal.
+ * Proposes to delete the key that a Lock or Campaign call wrote. `ticket` is the record that tracks
+ * this key. If no deletion is needed, frees the ticket instead. The call must have ended, and the
+ * ticket must have no pending proposal.
  */
 static void withdraw(struct ticket *ticket)
 {
@@ -157,8 +162,9 @@ static void withdraw(struct ticket *ticket)
         .kind = MS_OP_TXN,
         .txn = {.compares = ticket->compares, .compare_count = 1, .success = {ticket->ops, 1}}};
     /*
-     * The node deletes the key on its own authority, because the user may have lost the permission.
-     * Cluster version 1 has no users, so the command names one only if authentication is enabled.
+     * Delete the key as the system user, because the client's user may have lost the permission to
+     * delete it. If authentication is disabled, send the command without a user instead, because
+     * cluster version 1 does not support users.
      */
     propose(ticket,
             store_requires_credentials(ticket->v3->store) ? MS_USER_SYSTEM : MS_USER_ANONYMOUS,
@@ -181,9 +187,9 @@ void ticket_release(struct ticket *ticket)
 }
 
 /*
- * Takes over a Lock or Campaign key that apid left in the ticket table before its restart. Creates
- * a ticket, the object that manages such a key. No RPC owns the new ticket, so tickets_pump()
- * deletes the key.
+ * Schedules the deletion of a Lock or Campaign key that the previous apid process left in the
+ * ticket table. Each such key is managed by an object called a ticket. This function creates a
+ * ticket that no RPC owns, which makes tickets_pump() delete the key.
  */
 static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
 {
@@ -210,8 +216,9 @@ int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err)
 }
 
 /*
- * Calls `visit` for every ticket whose Lock or Campaign call has ended. A ticket manages the key of
- * one such call (ticket.h). The callback is allowed to free the ticket.
+ * Calls `visit` for every abandoned ticket. A ticket manages the key of one Lock or Campaign call
+ * (ticket.h), and is abandoned once that call has ended. The callback is allowed to free the
+ * ticket.
  */
 static void for_each_abandoned(struct v3 *v3, void (*visit)(struct ticket *ticket))
 {
@@ -277,7 +284,10 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 {
     struct ms_result_list results = txn->list;
     struct ms_op_result result;
-    /* found[0] is the ticket's key, and found[1] is the first key of the wait queue. */
+    /*
+     * found[0] is the key that this Lock or Campaign call wrote. found[1] is the first key of the
+     * wait queue.
+     */
     struct ms_kv found[2];
     size_t count = 0;
 
@@ -296,16 +306,16 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if this call overwrote a key that is still waiting to be deleted on behalf of an
- * earlier, ended call. That deletion is conditional on the key's old mod revision, so it will now
- * fail. This call's ticket must therefore take over the deletion.
+ * Returns true if this Lock or Campaign call overwrote a key that an earlier call abandoned and
+ * that has not been deleted yet. The pending deletion requires the key's old mod revision, so it
+ * will now fail. This call therefore becomes responsible for deleting the key.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
         /*
-         * Compare create revisions to tell whether both tickets have the same key. Each ticket's
-         * write creates at most one key, so two different keys cannot share a create revision.
+         * Both tickets have the same key if their create revisions are equal. A ticket's write
+         * creates at most one key, so two different keys cannot share a create revision.
          */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
@@ -334,10 +344,10 @@ static void on_written(void *ctx, const struct store_result *result)
 
         ticket->position = position;
         /*
-         * Decide whether the key must be deleted if this call ends without the lock. A key that
-         * this call wrote normally must be deleted. The exception is a key that already existed and
-         * is first in the queue, because the client might hold the lock with that key through an
-         * earlier call.
+         * Decide whether the key must be deleted if this call ends without the lock. Normally, the
+         * key must be deleted if this call wrote it. However, keep a key that existed before this
+         * write and is first in the queue. The client might hold the lock with that key through an
+         * earlier call. This exception does not apply if replaces_abandoned_write() returns true.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));
@@ -369,8 +379,9 @@ void ticket_write(struct ticket *ticket)
     enum ms_result_code code;
 
     /*
-     * Skip the put if this process has already granted the lock with the same key and value. This
-     * matches etcd, where a repeated call by the lock holder creates no new revision.
+     * A repeated call by the lock holder must create no new revision, as in etcd. These comparisons
+     * therefore skip the put if this process has already granted the lock with the same key and
+     * value.
      */
     ticket->compares[0] = (struct ms_compare){
         .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};

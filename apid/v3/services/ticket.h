@@ -21,7 +21,8 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
- * New Lock and Campaign calls are rejected while this many ended calls still have a key to delete.
+ * Maximum number of Lock and Campaign calls that have ended but whose keys still have to be
+ * deleted. At this limit, new Lock and Campaign calls are rejected.
  */
 #define TICKETS_ABANDONED_MAX 16384
 
@@ -49,8 +50,8 @@ struct ticket_options {
 
 /*
  * Creates a ticket (a wait queue entry) for a Lock or Campaign call. `options` is copied. Returns
- * NULL if memory is exhausted, or if TICKETS_ABANDONED_MAX calls have ended and still have a key to
- * delete.
+ * NULL if memory is exhausted. Also returns NULL if the keys of TICKETS_ABANDONED_MAX abandoned
+ * calls are still waiting to be deleted.
  */
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
 
@@ -64,14 +65,14 @@ struct ms_key_range ticket_key(const struct ticket *ticket);
 void ticket_write(struct ticket *ticket);
 
 /*
- * Records that the lock is being granted to the client, so that ticket_release() does not delete
- * the client's lock key. That key must be first in the wait queue.
+ * Records that the client is getting the lock, so that ticket_release() does not delete the
+ * client's lock key. Call this only if that key is first in the lock's wait queue.
  */
 void ticket_grant(struct ticket *ticket);
 
 /*
- * Detaches the ticket from its Lock or Campaign call. Unless the call was granted the lock, the key
- * that the call wrote is then deleted from the store.
+ * Detaches the ticket from its Lock or Campaign call. If the call was not granted the lock, its key
+ * in the wait queue is then deleted from the store.
  */
 void ticket_release(struct ticket *ticket);
 
@@ -84,15 +85,18 @@ void ticket_release(struct ticket *ticket);
 int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 
 /*
- * A Lock or Campaign call that ends without the lock must have its key deleted. This function
- * retries the deletions that have failed. Call it in every event loop iteration.
+ * Retries failed deletions of the keys that Lock and Campaign calls have left behind. If such a
+ * call ends without getting the lock, its key in the wait queue must be deleted. Call this function
+ * in every event loop iteration.
  */
 void tickets_pump(struct v3 *v3, struct ms_instant now);
 
 /*
- * Frees the remaining tickets, which track the keys of Lock and Campaign calls until those keys are
- * deleted. Their records stay in the ticket table, which outlives this process, so that the next
- * apid can delete the keys. Call this function only when apid exits.
+ * Frees the remaining tickets. Call this function only when apid exits.
+ *
+ * A ticket tracks the key of a Lock or Campaign call until that key is deleted. Each ticket's
+ * record stays in the ticket table, which outlives this process. The next apid can therefore delete
+ * the keys.
  */
 void tickets_fini(struct v3 *v3);
 

@@ -11,7 +11,10 @@
 #include "common/kv/command.h"
 #include "common/shm.h"
 
-/* A key up to this size is stored in its slot, so that many slots share one page of memory. */
+/*
+ * A key up to this size is stored directly in its table slot. Longer keys go into a separate array,
+ * so that slots stay small and many fit in one page of memory.
+ */
 #define SHORT_KEY_BYTES 216
 
 struct slot_fields {
@@ -106,8 +109,7 @@ int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticke
             ticket_table_close(table);
             return ms_err_set(
                 err, MS_ENOMEM, 0,
-                "cannot allocate memory for the lock waiters that apid recorded before its "
-                "restart");
+                "cannot allocate memory to reload the list of lock waiters after an apid restart");
         }
     }
     *out = table;

@@ -26,8 +26,8 @@
 struct ticket_table;
 
 /*
- * A lock key. The create revision, mod revision and version are those that the key had right after
- * a Lock or Campaign call wrote it.
+ * A lock key, with its create revision, mod revision and version. These values are from right after
+ * a Lock or Campaign call wrote the key.
  */
 struct ticket_record {
     const uint8_t *key;
@@ -47,8 +47,9 @@ typedef int ticket_table_visit(void *ctx, uint32_t slot, const struct ticket_rec
 int ticket_table_create_memory(int *out_fd, struct ms_err *err);
 
 /*
- * Maps the table in `fd`, which the caller keeps, and calls `visit` for each valid record. Those
- * records stay in the table. Returns MS_ENOMEM or an error of ms_shm_map().
+ * Maps the table in the shared memory `fd`, and calls `visit` for each valid record. The visited
+ * records stay in the table. The caller still owns `fd`. Returns MS_ENOMEM or an error of
+ * ms_shm_map() on failure.
  */
 int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticket_table **out,
                       struct ms_err *err);

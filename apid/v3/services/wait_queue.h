@@ -35,8 +35,8 @@ struct wait_queue {
 };
 
 /*
- * Builds the range of all keys with the prefix NAME/ in the call's arena. On failure, ends the call
- * with an error and returns false.
+ * Builds the range of all keys with the prefix NAME/. The range is allocated in the call's arena.
+ * On failure, ends the call with an error and returns false.
  */
 bool wait_queue_key_range(struct rpc *rpc, struct v3_span name, struct ms_key_range *out);
 
@@ -59,8 +59,8 @@ void wait_queue_fini(struct wait_queue *queue);
 void wait_queue_refresh(struct wait_queue *queue);
 
 /*
- * Starts a watch for a wait queue that has just been read. On failure, ends the RPC with an error
- * and returns false.
+ * Starts a watch on a wait queue. Call this function right after reading the queue's keys. On
+ * failure, ends the RPC with an error and returns false.
  */
 bool wait_queue_watch(struct wait_queue *queue, const struct watch_request *request);
 

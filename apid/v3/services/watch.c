@@ -101,7 +101,10 @@ static void send_denial(struct rpc *rpc, int64_t id, enum v3_error error)
                                          .canceled = true};
     char reason[160];
 
-    /* etcd's Go client compares this text to decide whether to log in again. */
+    /*
+     * Keep this format exactly. etcd's Go client matches the text to decide whether to log in
+     * again.
+     */
     (void)snprintf(reason, sizeof(reason), "rpc error: code = %s desc = %s",
                    code_names[v3_error_code(error)], v3_error_text(error));
     response.cancel_reason = v3_text(reason);

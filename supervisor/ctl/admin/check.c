@@ -136,7 +136,10 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     }
     begin_rows(check, path);
     if (rc != MS_OK) {
-        /* Without the identity file, the storage engine and log type are unknown. */
+        /*
+         * Stop here. The other checks need the storage engine and the log type, which are recorded
+         * in the identity file.
+         */
         show(check, MS_OFFLINE_CORRUPT, "identity", "identity", fault.text);
         return MS_OK;
     }

@@ -56,9 +56,12 @@ struct restore {
     /* Temporary directory in which the new node's data directory is built. */
     char work_dir[MS_CONFIG_PATH_BYTES];
     char parent[MS_CONFIG_PATH_BYTES]; /* Absolute path of --data-dir. */
-    /* Length of the leading part of the `parent` path that existed before the restore. */
+    /*
+     * Length of the longest prefix of `parent` that names a directory that already existed before
+     * the restore.
+     */
     size_t present_bytes;
-    struct stat owner; /* The restored data directory gets the user and group in this struct. */
+    struct stat owner; /* Holds the user and group that will own the restored data directory. */
 };
 
 /* ---- configuration and target directory ------------------------------------------------------ */
@@ -179,7 +182,10 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     }
     (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
                    parent_bytes > 0 ? parent_bytes : 1, node_dir);
-    /* Find the nearest existing ancestor directory, which must be kept if the restore fails. */
+    /*
+     * Find the nearest ancestor directory that already exists. If the restore fails, the cleanup
+     * must not remove that directory.
+     */
     restore->present_bytes = strlen(restore->parent);
     while (restore->present_bytes > 1) {
         char path[MS_CONFIG_PATH_BYTES];
@@ -252,8 +258,8 @@ static void warn_if_clock_behind(const struct source *source)
 }
 
 /*
- * Selects the backup file or data directory to restore from, and verifies all its contents before
- * anything is created.
+ * Selects the backup file or data directory to restore from. Verifies all of that source's contents
+ * before the restore creates anything.
  */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
@@ -268,8 +274,8 @@ static int open_source(struct restore *restore, struct ms_err *err)
                                   (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
-                        "--cluster: restoring from the data dir %s requires a single-member "
-                        "cluster; add the other members afterwards",
+                        "--cluster must list only one member when restoring from the data dir "
+                        "%s; add the other members afterwards",
                         restore->source.name);
     }
     if (rc == MS_OK) {

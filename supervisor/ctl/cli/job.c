@@ -21,8 +21,8 @@ static _Noreturn void become_guard(const struct job *job, pid_t parent)
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, NULL);
     /*
-     * The guard process kills the job when metastorectl dies. Give it its own process group, so
-     * that it survives a SIGKILL sent to metastorectl's group.
+     * This is the guard process, whose task is to kill the job when metastorectl dies. Move the
+     * guard to its own process group, so that it survives a SIGKILL sent to metastorectl's group.
      */
     (void)setpgid(0, 0);
     (void)close_range(0, ~0u, 0);
@@ -131,7 +131,10 @@ void job_signal(const struct job *job, int number)
     if (job->is_gone) {
         return;
     }
-    /* Signal the child directly if it is not in a process group that belongs to the job. */
+    /*
+     * If the child is outside the job's process group, a signal to that group would miss it. Signal
+     * the child directly in that case.
+     */
     if (job->child.pid != 0 && getpgid(job->child.pid) != job->group) {
         signal_process(job->child.pid, number);
     }

@@ -40,7 +40,7 @@ void job_signal(const struct job *job, int number);
 bool job_is_gone(struct job *job);
 
 /*
- * Stops the guard process, which would otherwise kill the job's process group when metastorectl
+ * Stops the guard process. The guard's task is to kill the job's process group when metastorectl
  * exits.
  */
 void job_fini(struct job *job);

@@ -337,7 +337,7 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
         int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
 
         /*
-         * Do not retry just before the deadline. The retries would only time out, and the timeout
+         * Give up if the deadline is close. Another attempt would only time out, and its timeout
          * error would hide the more useful earlier errors.
          */
         if (rc != MS_EUNAVAILABLE || !client->has_reached_node ||

@@ -1,8 +1,8 @@
 /*
  * Client-side view of a lease. The functions return the same errors as client_call().
  *
- * The client starts counting the TTL before it sends a grant or renewal request. The cluster starts
- * counting later, so a lease always expires on the client first.
+ * A lease always expires on the client before it expires in the cluster. The reason is that the
+ * client starts counting the TTL earlier, before it sends the grant or renewal request.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
 #define METASTORE_SUPERVISOR_CTL_CLIENT_LEASE_H
@@ -12,7 +12,7 @@
 struct client_lease {
     uint64_t id;
     uint64_t ttl_s;
-    /* Time to renew the lease, when a quarter of the TTL has elapsed. */
+    /* Time at which to renew the lease. This is when a quarter of the TTL has elapsed. */
     struct ms_instant renew_at;
     /*
      * Time at which the client treats the lease as lost. This is when three quarters of the TTL

@@ -8,7 +8,7 @@
 #include "common/base64.h"
 #include "common/decimal.h"
 
-/* The gRPC status codes that can indicate a rejected request. */
+/* The gRPC status codes with which a server can report that it rejected a request. */
 enum code {
     CODE_INVALID_ARGUMENT = 3,
     CODE_NOT_FOUND = 5,

@@ -109,8 +109,8 @@ int client_mutex_poll(struct client_mutex *mutex, struct ms_instant until, struc
     }
     /*
      * If this client holds the mutex, it must report a failure before its lease expires. Its
-     * requests therefore end at lease.give_up_at, some time before the expiry. A client that is
-     * still waiting for the mutex can use the full request timeout.
+     * requests therefore time out at lease.give_up_at, some time before the expiry. A client that
+     * is still waiting for the mutex can use the full request timeout.
      */
     mutex->client->not_after = mutex->is_holder ? mutex->lease.give_up_at : CLIENT_NEVER;
     rc = do_next(mutex, until, &why);

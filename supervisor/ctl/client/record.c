@@ -203,7 +203,8 @@ int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct 
     if (rc == MS_OK && (lease != NULL || ttl != 0) &&
         (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
         rc = ms_err_set(err, MS_EINVAL, 0,
-                        "a hexadecimal \"lease\" and a positive \"ttl\" must be given together");
+                        "\"lease\" must be hexadecimal, \"ttl\" must be positive, and neither "
+                        "may be given without the other");
     }
     json_decref(object);
     if (rc != MS_OK) {

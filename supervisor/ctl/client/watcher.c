@@ -69,7 +69,10 @@ static bool is_at_current_node(const struct client_watcher *watcher)
     return watcher->is_open && watcher->endpoint == watcher->client->current;
 }
 
-/* Ensures that a watch is open on a node that has responded recently. */
+/*
+ * Ensures that the watch is open on a responsive node. When a periodic check is due, looks for a
+ * node that responds, and moves the watch there if necessary.
+ */
 static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
 {
     int rc;

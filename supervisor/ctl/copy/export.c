@@ -29,8 +29,8 @@ static int export_record(struct command_context *ctx, const struct record *recor
     line = record_to_json(record, true);
     if (record->lease != 0) {
         /*
-         * The lease may have expired after the revision that is being exported. In that case, write
-         * the smallest valid TTL, which is 1 second.
+         * Write a TTL of at least 1 second, which is the smallest valid TTL. The lease existed at
+         * the exported revision, but it may have expired since then.
          */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }

@@ -25,11 +25,11 @@ int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t
                         struct ms_err *err);
 
 /*
- * Renews the target store's leases that are due. Returns quickly if none is due. If a lease turns
- * out to be gone from the source store, it is not renewed again.
+ * Renews each lease in the target store whose renewal is due. Returns quickly if none is due. A
+ * lease that no longer exists in the source store is not renewed again.
  *
- * Returns MS_ENOENT if a lease has expired in the target store, which has then deleted the lease's
- * keys.
+ * Returns MS_ENOENT if a lease has expired in the target store. That store has then deleted the
+ * lease's keys.
  */
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err);
 

@@ -56,8 +56,8 @@ struct mirror {
     uint64_t keys; /* Number of keys in the source store when they were last counted. */
     uint64_t differences;
     /*
-     * True if the command has printed "equal" to report that the two stores match, and nothing has
-     * changed since.
+     * True if the command's last report was "equal" (the two stores match), and nothing has changed
+     * since.
      */
     bool is_equal;
 };
@@ -234,13 +234,13 @@ static int apply_revisions(struct mirror *mirror, const struct client_watcher *w
 }
 
 /*
- * Prints "equal" if the target store has caught up with the source store. All puts have been copied
- * if no source key is newer than mirror->revision. All deletes have then been copied if both stores
- * have the same number of keys.
+ * Prints "equal" if the target store has caught up with the source store. The check has two steps.
+ * First, if no source key is newer than mirror->revision, all puts have been copied. Second, if
+ * both stores also have the same number of keys, all deletes have been copied.
  *
- * Two simpler checks would not work. The watch on the source store might deliver no events only
- * because it is lagging. Comparing the revisions of the two stores fails, because writes outside
- * the copied prefix also raise the source's revision.
+ * Two simpler checks would not work. A quiet watch on the source store proves nothing, because the
+ * watch might be lagging. The revisions of the two stores cannot be compared, because writes
+ * outside the copied prefix also raise the source's revision.
  */
 static int check_equal(struct mirror *mirror, struct ms_err *err)
 {
@@ -340,7 +340,10 @@ static int follow(struct mirror *mirror, struct ms_err *err)
     }
     if (rc == MS_OK) {
         (void)ctl_signals_read(mirror->signal_fd);
-        /* The two stores are compared next. Let a second stop signal abort that comparison. */
+        /*
+         * The caller compares the two stores next. Allow another stop signal to abort that
+         * comparison.
+         */
         mirror->source.interrupt_fd = mirror->signal_fd;
     }
     client_watcher_fini(&watcher);

@@ -25,8 +25,8 @@
 #define DEFAULT_TTL_S 10
 
 /*
- * Polling interval for checking whether the program that runs under the lock has exited. The
- * program can start other processes, and metastorectl gets no SIGCHLD when those exit.
+ * Interval for polling whether the program that runs under the lock has exited. Polling is needed
+ * because the program can start other processes, and metastorectl gets no SIGCHLD when those exit.
  */
 #define JOB_POLL_MS 100
 
@@ -119,8 +119,9 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
         .key = mutex->key,
         .revision = mutex->revision,
         /*
-         * If standard input is a terminal, keep the child in this process group, because only the
-         * foreground process group may read from the terminal.
+         * Give the child its own process group, unless standard input is a terminal. Only the
+         * foreground process group may read from a terminal, so the child must then stay in this
+         * process's group.
          */
         .new_process_group = isatty(STDIN_FILENO) != 1,
     };
@@ -145,8 +146,8 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
     }
     job_fini(&job);
     /*
-     * Report an error if the lease has expired. That can happen if metastorectl was suspended, and
-     * the program may then have run without the lock.
+     * Report an error if the lease has expired, because the program may have run without the lock.
+     * The lease can expire if metastorectl was suspended.
      */
     if (rc == MS_OK && client_has_passed(mutex->lease.expires_at)) {
         rc = ms_err_set(err, MS_EPEER, 0, "lost %s: its lease has expired", mutex->key);

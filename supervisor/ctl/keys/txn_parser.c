@@ -24,8 +24,8 @@ struct keyword {
     const char *token;
     const char *name;
     /*
-     * Name of the JSON member that holds the operand of a comparison. Set only if the keyword names
-     * the property to compare, such as value or version.
+     * For a keyword that names the property to compare (such as value or version): the name of the
+     * JSON field that holds the value to compare with. Not set for other keywords.
      */
     const char *operand;
     /* True if the keyword names an operation that applies to a key prefix. */

@@ -85,16 +85,16 @@ int ctl_watch(struct command_context *ctx, struct ms_err *err)
 /* ---- history --------------------------------------------------------------------------------- */
 
 /*
- * State of the `history` command. The command gets a key's changes, including deletions, from a
- * watch that starts at the oldest available revision. The key's oldest remaining version may have
- * been written before the compact revision. The watch does not report such a version, so a separate
- * read fetches it.
+ * State of the `history` command, which lists a key's changes, including deletions. The changes
+ * come from a watch that starts at the oldest available revision. The watch misses the key's oldest
+ * remaining version if that version was written before the compact revision. A separate read
+ * therefore fetches that version.
  */
 struct history {
     struct command_context *ctx;
     /*
-     * Revision at which the history starts. It is advanced when the server reports that this
-     * revision has been compacted.
+     * Oldest revision from which to read the history. If the server reports that this revision has
+     * been compacted, the field is advanced.
      */
     uint64_t oldest;
     uint64_t shown; /* Revision of the last key version that was printed. */
@@ -120,7 +120,7 @@ static int show_oldest(struct history *history, struct ms_err *err)
     show(history, &page.records);
     records_fini(&page.records);
     /*
-     * Ignore MS_ECOMPACTED, because the watch that follows this read will report the compaction
+     * Ignore MS_ECOMPACTED here. The watch that starts after this read will report the compaction
      * revision.
      */
     return rc == MS_ECOMPACTED ? MS_OK : rc;

@@ -40,7 +40,7 @@ Test(clock, now_includes_suspended_time)
     fd = open("/proc/self/timens_offsets", O_WRONLY | O_CLOEXEC);
     cr_assert_eq(write(fd, offset, strlen(offset)), (ssize_t)strlen(offset));
     (void)close(fd);
-    child = fork(); /* only child processes enter the new namespace */
+    child = fork(); /* Fork, because only child processes enter the new time namespace. */
     if (child == 0) {
         _exit(ms_clock_elapsed_ms(before, ms_clock_now()) >= 1000000 ? 0 : 1);
     }

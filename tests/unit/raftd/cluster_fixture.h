@@ -464,8 +464,8 @@ static inline void cluster_join(struct cluster *cluster, node_id id)
     world = cluster_add_world(cluster, id);
     world->config.join = 1;
     /*
-     * Give the node a new data directory id, so that it is distinct from any earlier member with
-     * this node id.
+     * Simulate a lost data directory. The node then gets a new data directory id, which
+     * distinguishes it from any earlier member with the same node id.
      */
     world->data_dirs_lost = 1;
     for (node_id other = 1; other < id; other++) {

@@ -62,8 +62,8 @@ Test(election, next_voter_campaigns_if_first_is_also_down)
 }
 
 /*
- * A firewall rejects the connection from one node to the leader, while the other nodes still reach
- * the leader. This must not cause an election.
+ * Node 2 wrongly concludes that the leader is gone, as it would if a firewall rejected its
+ * connection. The other nodes still reach the leader, so this must not cause an election.
  */
 Test(election, false_absence_report_causes_no_election)
 {

@@ -37,8 +37,8 @@ struct fake_transfer {
     uint64_t size_bytes; /* If the event is a snapshot offer, the size of the snapshot. */
     bool aborted;        /* True if the event is an abort. */
     /*
-     * The frame without its data, so frame.data is NULL. Every data byte had the value stored in
-     * `fill`.
+     * A copy of the frame, with frame.data set to NULL. The data is not kept, because all its bytes
+     * had the same value, which is stored in `fill`.
      */
     struct peers_snapshot_frame frame;
     uint8_t fill;

@@ -42,8 +42,8 @@ static void write_one_each(struct cluster *cluster)
 }
 
 /*
- * The bootstrap entries add the members one by one, so a member's client URLs can arrive before the
- * entry that adds the member is applied. Those URLs must not be lost.
+ * A member's client URLs must not be lost if they arrive before that member has been added. This
+ * can happen in a new cluster, whose first log entries add the initial members one by one.
  */
 Test(node_cluster, initial_members_learn_all_client_urls)
 {
@@ -273,8 +273,8 @@ Test(node_cluster, leader_with_full_disk_transfers_leadership)
 }
 
 /*
- * Once a leader with a full disk has failed to transfer leadership, it rejects forwarded proposals.
- * The followers' clients receive that rejection.
+ * A leader with a full disk first tries to transfer leadership. If that fails, it rejects the
+ * proposals that followers forward. The followers must pass the rejection on to their clients.
  */
 Test(node_cluster, full_leader_rejects_forwarded_proposals)
 {
@@ -367,8 +367,9 @@ Test(node_cluster, lagging_follower_with_full_disk_rejects_reads)
 }
 
 /*
- * raftd must respond to reads with an out-of-space error if the disk is full. This holds even while
- * too many entries are waiting to be applied, when raftd normally stops reading requests from apid.
+ * If the disk is full, raftd must respond to reads with an out-of-space error. raftd normally stops
+ * reading apid's requests while too many entries are waiting to be applied, but it must send this
+ * error even then.
  */
 Test(node_cluster, backpressure_does_not_block_reads_on_full_disk)
 {
@@ -460,8 +461,8 @@ Test(node_cluster, commit_is_not_published_for_entries_that_are_about_to_be_repl
     (void)cluster_propose(cluster, cluster_leader(cluster));
     cluster_settle(cluster);
     /*
-     * Node 1 receives the committed entries that replace its own uncommitted entries, but its
-     * stalled disk does not store the new entries.
+     * Node 1 now receives committed entries that replace its own uncommitted entries. Its disk is
+     * stalled, so the old entries remain on disk.
      */
     cluster_restart_raftd(cluster, 1);
     cluster_settle(cluster);
@@ -590,8 +591,8 @@ Test(node_cluster, follower_gets_snapshot_after_log_compaction)
     leader = cluster->worlds[1];
     store_make_snapshot(&leader->store, 2);
     /*
-     * Restart raftd to clear its cache of log entries. It must then send a snapshot instead of the
-     * compacted entries.
+     * Restart the leader's raftd to clear its cache of log entries. The compacted entries are then
+     * unavailable, so the leader must send a snapshot.
      */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);

@@ -20,8 +20,8 @@ static struct cluster *create_with_laggard(void)
     cluster_settle(cluster);
     store_make_snapshot(&cluster->worlds[1]->store, 2);
     /*
-     * Restart raftd to clear its cache of log entries. Without the cache, raftd must send a
-     * snapshot instead of the compacted entries.
+     * Restart raftd to clear its cache of log entries. raftd then no longer has the compacted
+     * entries, and must send a snapshot instead.
      */
     cluster_kill_raftd(cluster, 1);
     cluster_restart_raftd(cluster, 1);

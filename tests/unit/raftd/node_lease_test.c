@@ -135,7 +135,9 @@ Test(node_lease, restarted_follower_honors_guarantee)
     struct cluster *cluster = create();
 
     cluster_tick(cluster, 3);
-    /* Node 3 is partitioned from the leader and would win an election with node 2's vote. */
+    /*
+     * Partition node 3 from the leader, so that it campaigns. It would win if node 2 voted for it.
+     */
     cluster->blocked[1][3] = cluster->blocked[3][1] = true;
     for (unsigned i = 0; i < 40; i++) {
         cluster_tick(cluster, 1);
@@ -149,9 +151,9 @@ Test(node_lease, restarted_follower_honors_guarantee)
 }
 
 /*
- * Makes node 3 request node 2's vote during the leader's lease. Node 2's Raft core ignores vote
- * requests while it has a leader. Node 3 therefore first sends a pre-vote rejection with a higher
- * term, which makes the core forget the leader.
+ * Makes node 3 request node 2's vote while the leader's lease is valid. Node 2's Raft core would
+ * ignore the request as long as it has a leader. To make that core forget its leader, node 3 first
+ * sends it a pre-vote rejection with a higher term.
  */
 static void request_vote_from_node_2(struct cluster *cluster)
 {
@@ -373,8 +375,9 @@ static void had_another_member(struct fake_conf *conf)
 }
 
 /*
- * A restarted sole voter must wait before it elects itself. A voter that was just removed might
- * have been the leader, and its lease might not have expired yet.
+ * After a restart, a cluster's only voter must wait before it elects itself if the cluster had
+ * another voter. That voter might have been the leader until it was removed, and its leader lease
+ * might not have expired yet.
  */
 Test(node_lease, restarted_sole_voter_waits_for_election_timeout)
 {

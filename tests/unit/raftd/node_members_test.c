@@ -73,8 +73,8 @@ Test(node_members, new_leader_waits_for_contact_with_members)
 }
 
 /*
- * The Raft core of a new member drops the leader's ReadIndex responses until the member has applied
- * a configuration that includes the leader. As soon as it has done so, the member must serve reads.
+ * A new member must serve reads as soon as it has applied a configuration that includes the leader.
+ * Until then, its Raft core drops the leader's ReadIndex responses.
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
@@ -202,9 +202,9 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
 }
 
 /*
- * A new node reuses the id of an initial member and has received only the first log entry. The
- * configuration in that entry lists this id as the only voter. The new node must not elect itself,
- * because that voter is the earlier member with the same id.
+ * A new node reuses the id of an initial member, and has received only the first log entry. The
+ * configuration in that entry lists this id as the only voter. The id there refers to the former
+ * member, so the new node must not elect itself.
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {

@@ -19,8 +19,8 @@ static raft_index restart_with_change(struct world *world, const uint8_t *data, 
 }
 
 /*
- * Every membership change needs a configuration record in the log, even a change that has no
- * effect. A rebuild of the state machine stops at any change that has no such record.
+ * The log must contain a configuration record for every membership change, even for a change that
+ * has no effect. Otherwise, a rebuild of the state machine would stop at that change.
  */
 Test(node_restart, change_without_effect_is_recorded_too)
 {
@@ -160,8 +160,9 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
 }
 
 /*
- * After a restart, storaged replays its own log up to the commit index on the status page. It can
- * therefore be ahead of the entries that raftd has sent it in APPLY_ENTRIES messages.
+ * After a restart, storaged replays its own log up to the commit index that raftd has published on
+ * the shared status page. storaged can therefore apply entries that raftd has not yet sent it in
+ * APPLY_ENTRIES messages.
  */
 Test(node_restart, restarted_storaged_may_be_ahead_of_sent_entries)
 {

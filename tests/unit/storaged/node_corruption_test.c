@@ -113,7 +113,8 @@ Test(node_corruption, entries_after_the_corruption_stay_until_applied)
     fixture_append(&f, 11);
     corrupt_entry(&f, 10);
     expect_compacted(&f);
-    store_node_take_snapshot(f.node, &request); /* the snapshot ends exactly at the corrupt entry */
+    /* Take a snapshot whose last entry is the corrupt one. */
+    store_node_take_snapshot(f.node, &request);
     await_log_compaction(&f, 10);
     cr_assert_eq(fixture_metric(&f, MS_METRIC_LOG_FIRST_INDEX), 11);
     fixture_send_apply(&f, 11, 11);

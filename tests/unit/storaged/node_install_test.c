@@ -283,8 +283,8 @@ Test(node_install, a_snapshot_from_another_node_replaces_log_and_state)
     cr_assert_eq(after.read_floor, 40);
     cr_assert_eq(payload.len_bytes == 0, FIXTURE_ON_DISK);
     /*
-     * The snapshot includes operations that carry this apid's client id, so the apid receives their
-     * results.
+     * The installed snapshot holds the results of operations with this apid's client id. storaged
+     * must send those results to the apid.
      */
     for (uint64_t i = 1; i <= 40; i++) {
         struct ms_apply_result result;
@@ -327,7 +327,10 @@ Test(node_install, apids_are_notified_before_raftd)
 
         fixture_expect(&f, &f.api, MS_IPC_APPLY_RESULT, &result, sizeof(result));
     }
-    /* Fill the ring to the apid by sending requests without reading the responses. */
+    /*
+     * Fill the IPC ring buffer that carries responses to the apid, by sending requests without
+     * reading the responses.
+     */
     while (ms_link_send(&f.api, MS_IPC_WAIT_APPLIED, &wait) == MS_OK && requests < 5000) {
         ms_link_flush(&f.api);
         fixture_run_until_idle(&f);

@@ -54,8 +54,8 @@ static void start(uint32_t voters)
         fixture_run_until_idle(&f);
     }
     /*
-     * Append one more entry, because its log write also stores a commit index that covers the
-     * previous entries.
+     * The commit index is saved as part of a log write. Append one more entry to save a commit
+     * index that covers the previous entries.
      */
     fixture_append(&f, KEYS + 1);
     begin_change(&meta);

@@ -1,6 +1,6 @@
 /*
- * Tests a member whose state differs from the leader's. Covers the quarantine, in which the member
- * stops serving, and recovery from a crash at each step of the repair.
+ * Tests a member whose state differs from the leader's. The tests cover the quarantine, during
+ * which the member stops serving. They also cover recovery from a crash at each step of the repair.
  */
 #include <fcntl.h>
 
@@ -195,7 +195,10 @@ Test(node_repair, rebuild_keeps_the_log_and_can_be_repeated)
 
     diverge();
     deliver_snapshot();
-    /* The second iteration simulates a crash just before the end of the quarantine. */
+    /*
+     * Run the repair twice. The second run simulates a crash just before the first run ended the
+     * member's quarantine.
+     */
     for (int pass = 0; pass < 2; pass++) {
         restart_with(SNAPSHOT_INDEX, 1);
         cr_assert_eq(hash_of(&member), hash_of(&leader));

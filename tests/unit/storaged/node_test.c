@@ -68,9 +68,9 @@ static void send_long_put(struct node_fixture *f, raft_index index, uint64_t num
 }
 
 /*
- * storaged reads a large value directly from the IPC ring. A malformed message makes storaged close
- * the link and unmap that ring. storaged must therefore drop the entries that it has not applied
- * yet.
+ * storaged reads a large value directly from the IPC ring, without copying it. After a malformed
+ * message, storaged closes the link and unmaps that ring. It must then drop the entries that it has
+ * not applied yet, because they may point into the ring.
  */
 Test(node, a_large_value_in_a_malformed_message_is_not_applied)
 {
@@ -423,9 +423,9 @@ static void stop_and_start(struct node_fixture *f)
 }
 
 /*
- * After a restart, a membership change must take effect if the resulting configuration is recorded
- * in the log, even if the stored commit index is below the change. That record proves that the
- * change was committed, because it is written only after the commit.
+ * The configuration that results from a membership change is recorded in the log only after the
+ * change is committed. The record therefore proves the commit. After a restart, the change must
+ * take effect even if the stored commit index is still below it.
  */
 Test(node, a_recorded_configuration_is_in_effect_after_any_start)
 {
@@ -495,7 +495,10 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
             ms_link_flush(&f.apply);
         }
         if (sent - seen > 1300) {
-            /* The ring to apid is full by now, so read some of the results. */
+            /*
+             * The IPC ring buffer that carries results to apid is full by now, so read some of the
+             * results.
+             */
             for (int k = 0; k < 500; k++) {
                 struct ms_apply_result result;
 

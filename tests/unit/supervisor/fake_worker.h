@@ -30,7 +30,7 @@
 
 /* Member ids that trigger special behavior. Requests for any other id succeed. */
 enum fake_member {
-    /* A request for this member is rejected, with the id in the error text. */
+    /* A request for this member is rejected. The error text contains the member id. */
     FAKE_MEMBER_UNKNOWN = 404,
     FAKE_MEMBER_SILENT = 408, /* A request for this member never gets a response. */
     /* The fake raftd dies when it receives a request for this member id. */

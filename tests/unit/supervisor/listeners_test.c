@@ -95,7 +95,7 @@ Test(listeners, peer_socket_binds_to_own_url)
     cr_assert_eq(port_of(listeners.peer.fds[0]), port);
     listeners_close(&listeners);
 
-    config.id = 77; /* A joining node uses the last URL in --cluster as its own. */
+    config.id = 77; /* If a node is joining, its own peer URL is the last URL in --cluster. */
     config.join = 1;
     cr_assert_eq(listeners_open(&config, &listeners, &err), MS_OK, "%s", err.text);
     cr_assert_eq(port_of(listeners.peer.fds[0]), port);

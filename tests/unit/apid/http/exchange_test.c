@@ -33,7 +33,10 @@ static bool wants_stream(void *ctx, const struct request_input *input)
     return false;
 }
 
-/* Opens a stream with `unsent_bytes` of response, whose client has read nothing for a long time. */
+/*
+ * Opens a stream whose client has read nothing for a long time. The stream holds `unsent_bytes` of
+ * unsent response data.
+ */
 static struct http_exchange *pause_reader(struct http2_client *client, size_t unsent_bytes)
 {
     static const nghttp2_settings_entry closed = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0};

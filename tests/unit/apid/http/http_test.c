@@ -235,7 +235,10 @@ Test(http, client_receives_413_for_a_large_body)
         sprintf(request, "PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n", body_bytes);
     memset(request + header_bytes, 'v', body_bytes);
     request[(size_t)header_bytes + body_bytes] = '\0';
-    /* Before closing the connection, the server reads and discards the entire body. */
+    /*
+     * The server rejects the oversized body, but still reads and discards all of it before closing
+     * the connection.
+     */
     fixture_send(fd, request);
     response = fixture_receive(fd, false);
     expect_start(response, "HTTP/1.1 413 Content Too Large\r\n");
@@ -465,11 +468,12 @@ Test(http, connection_with_unread_input_is_not_closed_as_idle)
         expect_start(fixture_request(fds[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"),
                      "HTTP/1.1 200");
     }
-    /* Mark the connections as idle. */
+    /* Run the server's periodic check now, so that it marks the connections as idle. */
     http_request_limits_enforce(fixture.apid.http, fixture.apid.http->check_at);
     /*
-     * The next three calls open two connections and send data on an idle one. apid notices all
-     * three in one event loop iteration, and handles the listening socket first.
+     * The next three calls open two new connections and send data on an existing idle connection.
+     * apid sees all three events in one event loop iteration, and handles the new connections
+     * first.
      */
     fds[63] = fixture_connect(fixture.port);
     fds[64] = fixture_connect(fixture.port);

@@ -7,8 +7,8 @@
 
 #define STALLED_COUNT 16
 /*
- * Number of bytes that each stalled client sends. All clients together send twice the memory limit
- * for request bodies.
+ * Number of bytes that each stalled client sends. The total for all clients is twice the memory
+ * limit for request bodies.
  */
 #define STALLED_BYTES (FIXTURE_BODIES_MAX / 8)
 
@@ -103,8 +103,8 @@ Test(request_limits, stalled_headers_get_503)
 }
 
 /*
- * Slowly arriving request bodies can use up to half of the memory limit. Beyond that, the server
- * rejects as few of those requests as are needed to get back to half.
+ * Slowly arriving request bodies can use up to half of the memory limit. If they use more, the
+ * server rejects just enough of those requests to bring their usage back to half of the limit.
  */
 Test(request_limits, slow_bodies_are_limited_to_half_of_the_memory)
 {
@@ -192,7 +192,10 @@ static void send_frame(int fd, uint8_t type, uint8_t flags, uint8_t stream, cons
     send_bytes(fd, payload, len_bytes);
 }
 
-/* See RFC 9113 6 for the frame types and flags, and RFC 7541 6 for the header encoding. */
+/*
+ * This test builds raw HTTP/2 frames. See section 6 of RFC 9113 for the frame types and flags, and
+ * section 6 of RFC 7541 for the header encoding.
+ */
 Test(request_limits, stalled_streams_get_503)
 {
     static const char head[] =

@@ -123,7 +123,10 @@ static void on_request(void *ctx, struct http_exchange *exchange, const struct r
         response.body_bytes = sizeof(large);
         http_respond(exchange, &response);
     } else {
-        /* Send a complete response with trailers. Only /whole has a body. */
+        /*
+         * Send a complete response with trailers. The response has a body only if the request path
+         * is /whole.
+         */
         response.trailers = &ok_trailer;
         response.trailer_count = 1;
         if (is_for(input, "/whole")) {

@@ -536,7 +536,8 @@ Test(rest, unread_responses_are_bounded)
         fixture_run_once();
     }
     /*
-     * Other clients get 503 briefly, until the server disconnects the client that is not reading.
+     * Other clients get status 503 until the server disconnects the client that does not read its
+     * responses. That takes only a short time.
      */
     other = fixture_connect(fixture.port);
     while (strncmp(fixture_request(other, list_by_http1), "HTTP/1.1 200", 12) != 0) {

@@ -188,9 +188,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
     arrive(1, false);
     cr_assert(world.served[1]);
     /*
-     * Reads of a new store must wait for a minimum applied index, but reads of a reopened store
-     * must not. To make that difference visible, set the applied index below the minimum. In
-     * production, the applied index never decreases.
+     * When a new store is opened, reads must wait until it reaches a minimum applied index. When
+     * the same store is merely reopened, they must not wait. To tell the two cases apart, lower the
+     * applied index below that minimum, although it never decreases in production.
      */
     world.applied = 11;
     barrier_on_store_opened(&world.barrier, 12, false);
@@ -202,9 +202,9 @@ Test(barrier, sole_voter_waits_for_the_floor_once_per_store)
 }
 
 /*
- * Even a sole voter must delay reads until it has applied all committed entries, if the cluster has
- * a learner. The learner can apply a write and acknowledge it to a client before the leader has
- * applied it.
+ * If the cluster has a learner, even a sole voter must apply all committed entries before it serves
+ * a read. The reason is that the learner can apply a write, and acknowledge it to a client, before
+ * the leader has applied that write.
  */
 Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
 {
@@ -226,8 +226,8 @@ Test(barrier, sole_voter_with_a_learner_waits_for_what_is_committed)
     cr_assert(world.served[1]);
     world.status.member_count = 1;
     /*
-     * If the node is the only member, no write is acknowledged before the node has applied it. Its
-     * reads therefore need not wait for the applied index to reach the commit index.
+     * A read on a cluster's only member need not wait for the applied index to reach the commit
+     * index. Such a member has already applied every write that was acknowledged.
      */
     world.status.commit = 12;
     arrive(2, false);
@@ -436,8 +436,8 @@ static void world_start_waiting(enum ms_read_mode mode)
     world_start(mode);
     world.barrier.port.store_waits = true;
     /*
-     * With store_waits set, it is storaged that waits until each read's index is applied. The read
-     * barrier must therefore release reads even if the applied index stays 0.
+     * With store_waits set, storaged does the waiting: it holds each read until the read's index is
+     * applied. apid's read barrier must therefore release reads even if the applied index stays 0.
      */
     world.applied = 0;
 }

@@ -150,8 +150,8 @@ Test(members, invalid_request_is_not_sent_to_raftd)
 }
 
 /*
- * The raftd that died might have forwarded the membership request to the leader, so resending the
- * request could apply the change twice.
+ * A membership request must not be resent after raftd dies. raftd might already have forwarded it
+ * to the leader, so the change could be applied twice.
  */
 Test(members, a_raftd_that_dies_leaves_the_outcome_unknown)
 {
@@ -248,7 +248,7 @@ Test(members, a_client_can_disconnect_during_a_change)
 
     start_node(FIXTURE_TIMEOUT_MS);
     fd = fixture_connect(fixture.port);
-    /* Only HTTP/2 notices at once that a client is gone. */
+    /* Use HTTP/2, because only there does the server notice a client's disconnect at once. */
     cr_assert_eq(write(fd, delete_over_http2, sizeof(delete_over_http2) - 1),
                  sizeof(delete_over_http2) - 1);
     request = receive_request(url, sizeof(url));

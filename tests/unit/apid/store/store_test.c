@@ -354,8 +354,8 @@ Test(store, running_out_of_memory_fails_only_the_read)
     request = expect_read(&tree, data);
     send_first_parts(request, &body);
     /*
-     * Put the buffer that reassembles a long result into the state that a failed allocation leaves
-     * behind.
+     * Simulate a failed allocation of the buffer in which the parts of a long result are
+     * reassembled.
      */
     incoming = &store->storaged.link.transfers[MS_IPC_STORE_RESULT & 0xff].incoming;
     free(incoming->data);

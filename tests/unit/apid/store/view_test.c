@@ -223,8 +223,8 @@ static void open_store_of(struct view *view, const char *letters, uint64_t epoch
 }
 
 /*
- * The two stores have different keys at the same revision. This can happen with a diverged store
- * and its repaired copy.
+ * A store is replaced by one that has different keys at the same revision, so cached key counts
+ * must not be reused. This can happen when a diverged store is replaced by its repaired copy.
  */
 Test(view, counts_of_a_replaced_store_are_forgotten)
 {

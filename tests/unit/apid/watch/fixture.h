@@ -14,8 +14,8 @@
 static struct fake_kv_reader fake;
 
 /*
- * Requests from apid that wait for a future applied index. In this fixture, the applied index
- * equals the revision.
+ * Pending requests from apid. Each waits for a log index that has not been applied yet. In this
+ * fixture, the applied index equals the revision.
  */
 static struct {
     struct ms_store_read request;

@@ -21,7 +21,8 @@ struct client {
     uint64_t progress;
     enum watch_end end;
     bool has_ended;
-    const struct tracked *fragmented; /* The watch that awaits its final fragment, or NULL. */
+    /* The watch that has received only some fragments of a revision so far, or NULL. */
+    const struct tracked *fragmented;
 };
 
 struct tracked {
@@ -123,8 +124,8 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 
     message_count++;
     /*
-     * A watch that starts at the compact revision cannot get previous values, because compaction
-     * has removed them. If it requests them, it is told to restart one revision later.
+     * Compaction has removed the values that preceded the compact revision. A watch that starts at
+     * that revision and requests previous values is therefore told to restart one revision later.
      */
     cr_assert_eq(compact_revision,
                  fake.compact_revision + (tracked->from == fake.compact_revision &&
@@ -363,8 +364,9 @@ Test(hub, progress_is_sent_once_the_stream_is_synced)
 }
 
 /*
- * If the last event of a revision is also the last event on a page of history, the revision must be
- * sent at once. If it waited for the next page, a progress notification could overtake it.
+ * A watch reads the history in pages. If a page ends exactly at the last event of a revision, that
+ * revision's events must be sent at once. If they waited for the next page, a progress notification
+ * could overtake them.
  */
 Test(hub, revision_at_a_page_boundary_is_sent_immediately)
 {

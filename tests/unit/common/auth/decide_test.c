@@ -80,8 +80,9 @@ Test(decide, a_conditional_write_also_needs_read_access)
 /* ---- comparison with a model ---- */
 
 /*
- * Bounds have one or two of the bytes below. A gap between two such bounds always contains a key of
- * up to three of those bytes, so the model needs to check only those keys.
+ * All test keys are made of these bytes. The start and the end of a key range are one or two bytes
+ * long. Any gap between two ranges then contains a key of at most three bytes, so the model needs
+ * to check only keys up to that length.
  */
 static const uint8_t alphabet[] = {0x00, 'a', 'b', 0xff};
 #define BOUNDS (4 + 16)
@@ -124,7 +125,10 @@ static void init_keys(void)
     }
 }
 
-/* The bound keys[0], a single zero byte, makes a range open-ended. */
+/*
+ * Returns a random key range. If the range end is keys[0], which is a single zero byte, the range
+ * has no upper bound.
+ */
 static struct ms_key_range random_range(bool is_single)
 {
     const unsigned first = pick(BOUNDS);
@@ -154,7 +158,8 @@ static void randomize_roles(void)
     for (size_t r = 0; r < 4; r++) {
         struct ms_auth_rows granted;
 
-        (void)change(MS_AUTH_DELETE_ROLE, roles[r], ""); /* it is missing in the first round */
+        /* Ignore the result, because the role does not exist yet in the first round. */
+        (void)change(MS_AUTH_DELETE_ROLE, roles[r], "");
         cr_assert_eq(change(MS_AUTH_ADD_ROLE, roles[r], ""), MS_RESULT_OK);
         cr_assert_eq(change(MS_AUTH_GRANT_ROLE, r < 3 ? "alice" : "root", roles[r]), MS_RESULT_OK);
         for (unsigned n = pick(8); n > 0; n--) {

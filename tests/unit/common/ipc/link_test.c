@@ -266,8 +266,8 @@ Test(link, corrupt_ring_is_reported)
 /* ---- doorbells ----------------------------------------------------------------------------- */
 
 /*
- * Flushes both ends of the link once. The first flush on a new link always checks whether the other
- * end needs a wakeup, and that special case must not affect the tests.
+ * Flushes both ends of a new link once, so that the tests do not see the special behavior of the
+ * first flush. That flush always checks whether the other end needs a wakeup.
  */
 static void settle(struct link_fixture *f)
 {
@@ -309,8 +309,8 @@ static int events_of(int epoll_fd)
 }
 
 /*
- * A wakeup on the link's eventfd is reported by epoll only once, and not at all after
- * ms_link_unwatch(). Closing the descriptor would not remove it from epoll, because the other end
+ * epoll reports a wakeup on the link's eventfd only once, and reports none after ms_link_unwatch().
+ * That call is needed because closing the descriptor would not remove it from epoll: the other end
  * of the link keeps the eventfd open.
  */
 Test(link, watched_doorbell_is_edge_triggered)

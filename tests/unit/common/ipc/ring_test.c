@@ -272,9 +272,9 @@ Test(ring, waiting_producer_is_woken_once)
 
     ring_fixture_init(&f);
     /*
-     * A newly attached consumer always checks whether the producer is waiting, in its first call to
-     * ms_ring_producer_waits(). Make that call now, so that this special case does not affect the
-     * test.
+     * The first call to ms_ring_producer_waits() after a consumer attaches is a special case: it
+     * always checks whether the producer is waiting. Make that call now, so that it does not affect
+     * the test.
      */
     (void)ms_ring_producer_waits(&f.consumer);
     while (push(&f.producer, 100, n) == MS_OK) {
@@ -376,8 +376,8 @@ Test(ring, invalid_tail_is_corrupt)
 Test(ring, invalid_head_is_corrupt)
 {
     /*
-     * These head positions are invalid for a full ring whose producer last saw the head at position
-     * 16.
+     * The test fills the ring, and the producer last sees the consumer's index (the head) at
+     * position 16. None of these values is then a valid new head.
      */
     static const uint64_t heads[] = {0, 8, 17, CAPACITY + 24, UINT64_MAX - 7};
 

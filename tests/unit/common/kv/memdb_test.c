@@ -371,9 +371,9 @@ Test(memdb, keys_only_walk_returns_keys_and_revisions)
 }
 
 /*
- * Builds the records of a long key by hand. Such a key is stored in two parts. A marker record in
- * the index database holds the start of the key. It points to a second record, in a "branch", that
- * holds the rest.
+ * Builds the records of a long key by hand. Such a key is stored in two records. The first, called
+ * the marker, is in the index database and holds the start of the key. The marker points to the
+ * second record, which is in the `branches` database and holds the rest of the key.
  */
 Test(memdb, long_keys_are_stored_in_branches)
 {
@@ -397,8 +397,9 @@ Test(memdb, long_keys_are_stored_in_branches)
     rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     /*
-     * The remaining 90 bytes of the long key go into the `branches` database. Their LMDB key starts
-     * with the 8-byte id in `branch`, which links them to the first part of the key.
+     * Store the remaining 90 bytes of the long key in the `branches` database. The LMDB key of that
+     * record starts with the 8-byte id in `branch`, which links the record to the first part of the
+     * long key.
      */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);
@@ -466,7 +467,7 @@ Test(memdb, corrupt_records_are_detected)
     put(&f, f.handles.history, name, 8, record, sizeof(record));
     expect_corrupt(&f, "k");
 
-    fixture_init(&f); /* a record shorter than its header */
+    fixture_init(&f); /* Next case: a record that is shorter than a record header. */
     put_rev(&f, f.handles.index, TEXT("k"), 2, false);
     put(&f, f.handles.history, name, 8, "short", 5);
     expect_corrupt(&f, "k");
@@ -499,7 +500,10 @@ Test(memdb, corrupt_branches_are_detected)
     cr_assert_eq(ms_memdb_get(f.read, key, sizeof(key), 0, &kv), MS_ENOENT);
     cr_assert_eq(ms_memdb_walk(f.read, &(struct ms_scan){0}, record_kv, &seen), MS_ECORRUPT);
     begin_writing(&f);
-    /* Add a branch that points to itself. */
+    /*
+     * Add a branch that points to itself. A branch stores the remainder of a key that is too long
+     * for LMDB.
+     */
     memcpy(part, branch, 8);
     memset(part + 8, 'x', 502);
     part[510] = 0;

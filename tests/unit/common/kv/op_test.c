@@ -232,8 +232,8 @@ Test(op, numbers_of_operations_are_limited)
     txn.txn.compare_count = MS_TXN_OPS_DEFAULT + 1;
     cr_assert_eq(ms_op_check(&txn), MS_RESULT_TOO_MANY_OPS);
     /*
-     * When a nested transaction is checked against the operation limit, the operations of the outer
-     * transaction are counted too.
+     * The operations of the outer transaction count toward the operation limit of each nested
+     * transaction.
      */
     for (size_t i = 0; i < 64; i++) {
         nested[i] = (struct ms_op){.kind = MS_OP_TXN, .txn = {.success = {many, i == 0 ? 64 : 1}}};

@@ -79,8 +79,8 @@ Test(api_client, remote_rejection_is_routed_by_client_id)
 }
 
 /*
- * A flood of proposal rejections from other nodes must not use up the queue capacity that is
- * reserved for responses to local requests.
+ * Part of an apid's response queue is reserved for responses to local requests. When other nodes
+ * reject many proposals, their rejections must not use up that part.
  */
 Test(api_client, rejections_by_other_nodes_are_bounded)
 {

@@ -16,7 +16,10 @@ struct responses_fixture {
     struct api_client_ref ref;
 };
 
-/* Creates the link, and attaches raftd's end to the slot that raftd keeps for one apid. */
+/*
+ * Creates an IPC link between raftd and one apid, and attaches raftd's end to the slot that raftd
+ * keeps for that apid.
+ */
 static inline void responses_init(struct responses_fixture *f, uint64_t ring_bytes)
 {
     struct ms_link_info info = {.kind = MS_LINK_API_RAFT,

@@ -135,7 +135,10 @@ static int do_advance(void *arg)
     return raft_advance(f.nodes[0].raft);
 }
 
-/* Processes node 1's pending work, and makes each allocation fail once. */
+/*
+ * Processes node 1's pending work. Each allocation in that work is made to fail once, and the
+ * failed call is retried.
+ */
 static unsigned process_ready_with_failures(void)
 {
     struct fixture_node *node = &f.nodes[0];

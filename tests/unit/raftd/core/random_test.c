@@ -62,8 +62,8 @@ static void check_leaders(void)
                   "two leaders in term %lu", status.term);
         leaders[status.term] = status.id;
         /*
-         * As a basic check of leader completeness, verify that the leader's log reaches at least
-         * its applied index.
+         * A leader must have every committed entry (Raft's leader completeness). As a basic check,
+         * verify that the leader's last log index is not below its own applied index.
          */
         if (status.term_committed) {
             cr_assert_geq(status.last_index, f.nodes[i].applied);
@@ -321,9 +321,10 @@ static void run_again(const struct regression *runs, size_t count)
 }
 
 /*
- * Regression test for a cluster that could not elect a leader. A node had been removed or demoted,
- * but only that node knew that the change was committed. The other nodes therefore still needed its
- * vote. It rejected their requests, because their logs were shorter than its own.
+ * Regression test for a cluster that could not elect a leader. One node had been removed or
+ * demoted, but was the only node that knew that this change was committed. The other nodes
+ * therefore still needed its vote. However, it rejected their vote requests, because its log was
+ * longer than theirs.
  */
 Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, .timeout = 120)
 {
@@ -337,8 +338,9 @@ Test(raft_random, thesis_4_2_2_election_succeeds_after_a_leader_removes_itself, 
 
 /*
  * Regression test for a leader that never learned that another member had a higher term. The leader
- * needed that member for its quorum. The member would have spread the term by campaigning, but it
- * believed that it had been removed. It had not learned that it was later added again.
+ * needed that member for its quorum. Normally the member would campaign, and its vote requests
+ * would tell the leader the higher term. But this member did not campaign, because it knew that it
+ * had been removed and did not know that it had been added again.
  */
 Test(raft_random, 5_1_leader_learns_of_a_higher_term, .timeout = 120)
 {

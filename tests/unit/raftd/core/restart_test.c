@@ -93,7 +93,10 @@ Test(raft_restart, sole_voter_leads_again_at_once)
     fixture_fini(&f);
 }
 
-/* Restarts the leader and makes it campaign while the followers' leader lease is still valid. */
+/*
+ * Restarts the leader and makes it campaign while the followers still ignore vote requests because
+ * they have recently heard from a leader (the leader lease).
+ */
 static void restart_leader(bool may_recampaign)
 {
     fixture_prepare(&f, 3);

@@ -66,8 +66,8 @@ static void check_remaining_voter_is_elected(bool pre_vote)
 
     campaign(2);
     /*
-     * Node 2 lost the election, because it campaigned under the old configuration. During the
-     * election, however, it learned that the new configuration is committed.
+     * Node 2 campaigned under the old configuration and lost. During that election, however, it
+     * learned that the new configuration is committed, which makes it the only voter.
      */
     cr_assert_eq(fixture_status(&f, 2).state, RAFT_STATE_FOLLOWER);
     cr_assert_eq(fixture_status(&f, 2).commit, CHANGE_AT);
@@ -90,8 +90,8 @@ Test(raft_votes, thesis_9_6_pre_vote_rejection_carries_the_commit_index)
 
 /*
  * A node must adopt the commit index from a pre-vote rejection even if the rejection has an old
- * term. The node that sent the rejection might never reach the current term, because it cannot
- * campaign and pre-vote requests do not raise its term.
+ * term. Waiting for a rejection with the current term could take forever. The sender cannot
+ * campaign, and the pre-vote requests that it receives do not raise its term.
  */
 Test(raft_votes, thesis_9_6_commit_index_is_adopted_from_a_lower_term_rejection)
 {
@@ -223,7 +223,10 @@ Test(raft_votes, 5_4_2_a_leader_does_not_take_commits_from_votes)
     fixture_fini(&f);
 }
 
-/* A learner receives a vote request with a high term from a node that has since been removed. */
+/*
+ * A node that is no longer a member raises a learner's term by sending it a vote request. The
+ * learner must report the higher term to the leader.
+ */
 Test(raft_votes, 5_1_learner_reports_a_higher_term_to_the_leader)
 {
     static const struct raft_conf_state conf = {.voters = {.count = 2, .ids = {1, 2}},

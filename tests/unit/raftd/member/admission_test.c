@@ -369,9 +369,9 @@ Test(admission, removed_node_learns_of_removal_on_reconnect)
 }
 
 /*
- * A member that was removed while offline must be rejected as soon as it connects. The rejection
- * tells it about its removal. An accepted connection would never be checked again, so the member
- * would never find out.
+ * A member that was removed while offline must be rejected as soon as it connects, because the
+ * rejection is how it learns of its removal. If the connection were accepted, it would never be
+ * checked again, and the member would never find out.
  */
 Test(admission, member_removed_while_offline_gets_no_grace_period)
 {
@@ -472,7 +472,10 @@ Test(admission, readded_node_survives_rejection_by_lagging_member)
     struct admission c;
     struct ms_conf_state conf;
 
-    init_member(&a, 1, true, 7); /* Node `a` has not applied the later membership changes. */
+    /*
+     * Node `a` keeps its initial membership, as if it had not applied any membership changes yet.
+     */
+    init_member(&a, 1, true, 7);
     init_member(&b, 2, true, 7);
     conf = three(&b, true);
     conf.members[2].data_id = 0;
@@ -607,7 +610,10 @@ Test(admission, joining_node_stays_with_the_cluster_that_admitted_it_first)
                  "the peer is also joining");
 }
 
-/* A joining node replays old memberships from before it was added. */
+/*
+ * While a joining node replays the log, it applies old memberships that do not include it yet. It
+ * must not be treated as removed because of them.
+ */
 Test(admission, joining_node_replaying_log_is_not_treated_as_removed)
 {
     struct admission a;

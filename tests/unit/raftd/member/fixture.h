@@ -110,8 +110,8 @@ static inline const struct ms_conf_state *fixture_membership(void *ctx)
 }
 
 /*
- * Always reports that the node has been the leader long enough for an inactive voter to be
- * considered down.
+ * Always returns true, meaning that the node has been the leader for a while. Only such a leader
+ * can conclude that an inactive voter is down.
  */
 static inline bool fixture_is_established(void *ctx)
 {

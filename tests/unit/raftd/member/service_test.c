@@ -171,7 +171,10 @@ Test(member_service, lost_request_and_lost_response_are_repeated_and_done_once)
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);
     world_apply(&world, 1);
-    /* The membership request is retried after the leader has applied its change. */
+    /*
+     * Let the membership request be retried again, now that the leader has applied the requested
+     * change.
+     */
     world_pass_ms(&world, ELECTION_MS);
     world_deliver(&world);
     cr_assert_eq(world_entries_about(&world, 4), 1);

@@ -263,7 +263,8 @@ Test(peer_codec, only_forwarded_requests_may_name_another_sender)
 
         bytes[8] = FROM + 1;
         cr_assert_eq(get(bytes, sizeof(bytes)) == MS_OK, may);
-        memset(bytes + 8, 0xff, 8); /* Set the sender to RAFT_APPEND_THREAD. */
+        /* Set the sender's id to RAFT_APPEND_THREAD, a pseudo node id that no peer may use. */
+        memset(bytes + 8, 0xff, 8);
         cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO);
         memset(bytes + 8, 0, 8);
         cr_assert_eq(get(bytes, sizeof(bytes)), MS_EPROTO);

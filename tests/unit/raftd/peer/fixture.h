@@ -51,8 +51,8 @@ struct fixture_node {
     unsigned node_down[FIXTURE_IDS];
     unsigned validated[FIXTURE_IDS];
     /*
-     * For each peer, the number of times that its hello message was validated on a new connection.
-     * Repeated validations on the same connection are not counted.
+     * For each peer, the number of connections on which its hello message was validated. A
+     * connection counts only once, even if the hello is validated again.
      */
     unsigned validated_new[FIXTURE_IDS];
     struct peers_hello theirs[FIXTURE_IDS];

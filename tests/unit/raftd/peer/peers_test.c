@@ -162,8 +162,9 @@ Test(peers, sending_to_an_unconnected_peer_fails)
 }
 
 /*
- * A peer is reported as down only after ECONNREFUSED at the URL that last worked. If no URL has
- * worked yet, ECONNREFUSED at the primary URL counts instead.
+ * A peer is reported as down only if connecting to the URL that last worked fails with
+ * ECONNREFUSED. If none of the peer's URLs has worked yet, the same rule applies to its primary
+ * URL.
  */
 Test(peers, member_is_reached_at_its_fallback_url)
 {
@@ -490,8 +491,8 @@ Test(peers, copy_of_a_live_member_is_rejected)
 }
 
 /*
- * A node must reject a peer that uses the id of another running member. This holds even if the
- * rejecting node opened the connection itself.
+ * If a peer uses the id of another running member, a node must reject that peer. This also holds on
+ * an outgoing connection, which the node opened itself.
  */
 Test(peers, dialed_copy_of_a_live_member_is_rejected)
 {

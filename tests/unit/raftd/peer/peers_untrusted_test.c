@@ -378,7 +378,11 @@ Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 /* A proxy between nodes 1 and 2 that records traffic and can corrupt or delay it. */
 struct wiretap {
     uv_poll_t listener;
-    uv_poll_t sides[2]; /* Index 0 is the dialing side, and index 1 is node 2. */
+    /*
+     * Index 0 polls the connection from node 1, which dials. Index 1 polls the connection to node
+     * 2.
+     */
+    uv_poll_t sides[2];
     int listen_fd;
     int fds[2];
     uint16_t port;

@@ -88,7 +88,10 @@ Test(snapshot_backoff, logging_is_rate_limited_per_member)
               "each member has its own rate limit");
 }
 
-/* Over time, a cluster can have more distinct members than the backoff table has slots. */
+/*
+ * The backoff table can fill up, because members come and go over time. The slot with the oldest
+ * failure must then be reused.
+ */
 Test(snapshot_backoff, slot_with_oldest_failure_is_reused)
 {
     struct snapshot_backoff backoff = {0};

@@ -531,8 +531,8 @@ Test(snapshot_send, read_error_fails_the_transfer)
 }
 
 /*
- * If a peer reports a snapshot as corrupt, the sender's storaged verifies its own copy. It stops
- * sending the snapshot only if that copy is corrupt too.
+ * If a peer reports a snapshot as corrupt, the sender's storaged verifies its own copy. The sender
+ * stops using the snapshot only if its own copy is corrupt too.
  */
 Test(snapshot_send, corrupt_snapshot_is_reverified_and_replaced)
 {

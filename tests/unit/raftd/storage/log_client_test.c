@@ -308,8 +308,8 @@ Test(log_client, appends_and_confs_share_sequence_numbers)
 }
 
 /*
- * The stable index is the highest durable index that no queued write will overwrite. It excludes
- * entries that are on disk but are about to be overwritten.
+ * The stable index is the last log index whose entry is on disk and will stay there. An entry on
+ * disk does not count if a queued write is about to overwrite it.
  */
 Test(log_client, stable_index_excludes_entries_being_overwritten)
 {

@@ -135,7 +135,10 @@ Test(log_reader, least_recently_used_window_is_evicted)
         cr_assert_eq(get(&f, 100 * (i + 1), 100 * (i + 1) + 5, &count), MS_EAGAIN);
         serve(&f, 5);
     }
-    /* The second cached range of entries is now the least recently used. */
+    /*
+     * Use the first cached range of entries again, so that the second range becomes the least
+     * recently used.
+     */
     cr_assert_eq(get(&f, 100, 105, &count), MS_OK);
     cr_assert_eq(get(&f, 900, 905, &count), MS_EAGAIN);
     serve(&f, 5);

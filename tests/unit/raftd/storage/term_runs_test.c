@@ -44,7 +44,8 @@ Test(term_runs, compaction_can_split_a_run)
     cr_assert_eq(term_runs_first_index(&terms), 15);
     cr_assert_eq(term_runs_at(&terms, 15), 5);
     cr_assert_eq(term_runs_at(&terms, 21), 6);
-    term_runs_compact(&terms, 3); /* This index is already compacted. */
+    /* Index 3 is already compacted, so this call must change nothing. */
+    term_runs_compact(&terms, 3);
     cr_assert_eq(term_runs_first_index(&terms), 15);
     term_runs_compact(&terms, 21);
     cr_assert_eq(terms.count, 1);

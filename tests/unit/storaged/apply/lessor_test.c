@@ -166,9 +166,9 @@ Test(lessor, a_follower_adopts_checkpoints)
 }
 
 /*
- * A lease checkpoint records the lease's remaining time in the log. The checkpoint is ignored if
- * that time exceeds the TTL. A new leader extends each lease, which can push the remaining time
- * above the TTL. The recorded time must therefore exclude the extension.
+ * A lease checkpoint records the lease's remaining time in the log. That time must exclude the
+ * extension that a new leader adds to each lease. With the extension, the time could exceed the
+ * TTL, and such a checkpoint is ignored.
  */
 Test(lessor, a_checkpoint_never_exceeds_the_ttl)
 {

@@ -489,12 +489,13 @@ Test(apply_op, a_range_delete_handles_more_keys_than_fit_in_its_buffer)
 }
 
 /*
- * Fills a store, deletes all keys in one operation, compacts, and checks that the store is no
- * longer full. The delete must fit in the store's reserved space.
+ * Fills a store, deletes all keys in one operation, and compacts. Checks that the delete fits in
+ * the store's reserved space, and that the store is no longer full afterward.
  *
- * Then reads the delete's watch events, and returns the status of that read. With long keys, the
- * tombstones are about as large as the keys were, so compaction must remove the tombstones to free
- * space. The events are then gone, and the status is MS_ECOMPACTED.
+ * Then reads the watch events of the delete, and returns the status of that read. With long keys,
+ * the status is MS_ECOMPACTED. The reason is that their tombstones take about as much space as the
+ * deleted keys did. To free space, compaction must remove the tombstones, and that removes the
+ * events.
  */
 static int empty_full_store(size_t key_bytes)
 {

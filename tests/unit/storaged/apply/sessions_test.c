@@ -194,7 +194,10 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
         expect(sessions, 6, 1, SESSIONS_NEW);
         reload(&sessions, &fake);
     }
-    /* 200 outcomes are stored, with SESSIONS_CHUNK outcomes in each metadata record. */
+    /*
+     * Each metadata record holds SESSIONS_CHUNK outcomes, so the 200 stored outcomes need 4
+     * records.
+     */
     cr_assert_eq(fake.count, 4);
     record(sessions, 5, 201, 150, 201);
     for (int round = 0; round < 2; round++) {
@@ -208,9 +211,9 @@ Test(sessions, outcomes_are_kept_until_acknowledged)
 }
 
 /*
- * Each operation carries an acknowledgment: a sequence number below which the client no longer
- * needs its results. The acknowledgment is capped at the operation's own sequence number, so that
- * the operation's own result is kept.
+ * Each operation carries an acknowledgment, which is a sequence number. The client no longer needs
+ * the results of operations below that number. The acknowledgment is capped at the operation's own
+ * sequence number, so that the operation's own result is kept.
  */
 Test(sessions, an_operation_cannot_acknowledge_itself)
 {
@@ -257,8 +260,8 @@ Test(sessions, outcomes_per_client_are_limited)
 }
 
 /*
- * When the session table is full, the results of the least recently active client are evicted, even
- * after the table is reloaded.
+ * When the session table is full, the results of the least recently active client are evicted.
+ * Reloading the table does not change which client that is.
  */
 Test(sessions, the_number_of_clients_is_limited)
 {

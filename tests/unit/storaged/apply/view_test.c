@@ -71,7 +71,10 @@ static void run_many_ranges(struct machine *machine)
     for (size_t i = 0; i <= KEYS; i++) {
         (void)snprintf(keys[i], sizeof(keys[i]), "%04zu", i);
     }
-    /* The transaction mixes key counts with puts, whose keys are in a scattered order. */
+    /*
+     * The transaction mixes range reads that count keys with puts. The puts write their keys in a
+     * scattered order.
+     */
     for (size_t i = 0; i < KEYS; i++) {
         const size_t first = i * 7 % (KEYS - 20);
 

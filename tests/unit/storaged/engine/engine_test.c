@@ -204,9 +204,9 @@ static void run_random_operations_agree_with_the_model(const struct engine_kind 
 }
 
 /*
- * After compaction, the engine keeps only the versions that can still be read. A tombstone at the
- * compact revision is one of them, because a watch can still request that delete event. The next
- * compaction removes it.
+ * After compaction, the engine keeps only the versions that can still be read. These include a
+ * tombstone at the compact revision, because a watch can still request that delete event. The next
+ * compaction removes that tombstone.
  */
 static void run_compaction_removes_what_cannot_be_read(const struct engine_kind *kind)
 {

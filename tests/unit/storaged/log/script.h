@@ -27,8 +27,8 @@ struct log_script {
     raft_term term;
     raft_index last_index;
     /*
-     * Index of the log's snapshot during the current step of the test script, until
-     * log_script_snapshot() runs.
+     * The log's snapshot index in the current step of the test script, before the step calls
+     * log_script_snapshot().
      */
     raft_index snapshot_index;
     /* Snapshot index after log_script_snapshot(). Most steps leave it unchanged. */
@@ -276,8 +276,8 @@ static inline const char *log_script_check_conf(struct log_store *store,
     }
     if (rc == MS_ENOENT && expected + 1 == first_index) {
         /*
-         * Finding no configuration is acceptable here. The expected one is in the snapshot, so the
-         * log does not need to contain it.
+         * The log has no configuration, which is acceptable here because the snapshot holds the
+         * expected configuration.
          */
         return NULL;
     }
@@ -292,8 +292,8 @@ static inline const char *log_script_check_conf(struct log_store *store,
  * store has reached. Returns NULL if they match. Otherwise returns a description of the mismatch,
  * which is valid until the next call.
  *
- * Sets *snapshot_recorded to false if the store lacks the snapshot record or the compaction record
- * of that step, and to true otherwise.
+ * A step can also record a snapshot and compact the log. *snapshot_recorded is set to false if the
+ * store lacks either of those two records for the step reached, and to true otherwise.
  */
 static inline const char *log_script_check(struct log_store *store, struct log_script *script,
                                            bool *snapshot_recorded)

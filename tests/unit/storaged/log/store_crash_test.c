@@ -34,8 +34,8 @@ static void write_until_killed(const struct implementation *implementation, cons
 }
 
 /*
- * Opens and verifies the log store, and writes the number of the script step that the store has
- * reached to steps_fd.
+ * Opens and verifies the log store. Then reports through steps_fd which step of the test script the
+ * store has reached.
  */
 static void check_store(const struct implementation *implementation, const char *path, int steps_fd)
 {

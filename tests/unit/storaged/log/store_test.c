@@ -402,8 +402,8 @@ static void run_confs_truncated(struct fixture *f)
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);
     cr_assert_eq(log_store_put_conf(f->store, 6, (const uint8_t *)"six", 3, NULL), MS_OK);
     /*
-     * Truncate entries that have configurations. The first truncation is in the same batch that
-     * wrote the configuration. The second truncation is in a later batch.
+     * Truncate entries that have a cluster configuration attached. One configuration is truncated
+     * in the same batch that wrote it. Another is truncated in a later batch.
      */
     cr_assert_eq(fixture_put(f->store, 6, 2, "f"), MS_OK);
     cr_assert_eq(fixture_sync(f->store, NULL), MS_OK);

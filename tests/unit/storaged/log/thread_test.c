@@ -161,7 +161,10 @@ static bool send_long(struct thread_fixture *f, const uint8_t *data, size_t len_
     return rc == MS_OK;
 }
 
-/* The entry is larger than both the ring and a log segment. */
+/*
+ * raftd dies after sending only part of an entry. The entry is larger than both the IPC ring and a
+ * log segment.
+ */
 Test(log_thread, partial_large_entry_from_a_dead_raftd_is_discarded)
 {
     static uint8_t data[3 << 20];

@@ -150,8 +150,8 @@ Test(memory, readers_in_other_processes_see_whole_commits)
 }
 
 /*
- * A reader process that dies leaves LMDB pages pinned. The engine releases those pages at its next
- * tick.
+ * A process that dies during an LMDB read transaction keeps the pages of that transaction from
+ * being reused. The engine releases those pages at its next tick.
  */
 Test(memory, dead_readers_are_cleared)
 {

@@ -122,7 +122,10 @@ Test(memory_checkpoint, a_corrupt_or_truncated_checkpoint_is_rejected)
     fixture_fini(&fixture);
 }
 
-/* The checkpoint must not delay shutdown or use disk space that the log needs. */
+/*
+ * Writing the shutdown checkpoint must not exceed its time limit, and must not use disk space that
+ * the Raft log needs.
+ */
 Test(memory_checkpoint, writing_respects_time_and_disk_space_limits)
 {
     struct fixture fixture;

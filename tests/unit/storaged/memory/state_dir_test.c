@@ -340,8 +340,8 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
 }
 
 /*
- * Asserts that the state was reused or discarded as expected, and checks whether it was loaded from
- * a shutdown checkpoint.
+ * Asserts that the existing state is reused if `kept` is true, and discarded otherwise. from_copy
+ * says whether the state is expected to be loaded from a shutdown checkpoint.
  */
 static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
 {

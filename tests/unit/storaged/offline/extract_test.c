@@ -94,8 +94,9 @@ Test(extract, restore_applies_the_extracted_log_suffix)
     log_store_destroy(store);
 
     /*
-     * The revision must jump ahead after the restore. The old cluster might have used the revisions
-     * just above the backup's revision for other changes.
+     * The restored cluster must continue at a much higher revision than the backup's. It must not
+     * reuse the revisions just above the backup's, because the old cluster might have used them for
+     * other changes.
      */
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
     MUST(snapshot_files_open(path, &files, err));

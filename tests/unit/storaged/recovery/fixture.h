@@ -75,7 +75,8 @@ static inline int log_conf(void *ctx, raft_index index, uint8_t *dst, size_t *le
 
     (void)ctx;
     if (index % (2 * CONF_EVERY) != 0) {
-        return MS_ENOENT; /* this change left the configuration unchanged */
+        /* simulate a membership change that had no effect, so no configuration was recorded */
+        return MS_ENOENT;
     }
     conf.members[0].id = index;
     conf.members[0].flags = MS_CONF_VOTER;
@@ -122,7 +123,7 @@ static inline void log_extend(struct site *site, raft_index last, raft_index com
 {
     site->log->log.last_index = last;
     site->log->log.commit_index = commit;
-    /* The log has a configuration record for every configuration change. */
+    /* Pretend that the log has recorded every configuration change up to its last entry. */
     site->log->log.conf_index = last;
 }
 

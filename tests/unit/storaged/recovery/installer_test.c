@@ -1,5 +1,5 @@
 /*
- * Tests building a state from a received snapshot, including failures.
+ * Tests how a state is built from a received snapshot, and what happens if that fails.
  */
 #include <fcntl.h>
 #include <poll.h>

@@ -97,7 +97,8 @@ Test(rocks_rebuild, a_log_that_does_not_match_the_state_is_rejected)
     cr_assert_eq(try_start(&site, MS_END_KILLED, &cause), MS_ECORRUPT);
     cr_assert_not_null(strstr(cause.text, "does not match the log"), "%s", cause.text);
     stop(&site);
-    site.log->entries[200].term = 3; /* with the original log restored, startup succeeds */
+    /* Restore the entry's original term, so that startup succeeds. */
+    site.log->entries[200].term = 3;
     start(&site, MS_END_KILLED);
     cr_assert(site.result.reused);
     expect_state(&site, 220);

@@ -67,8 +67,9 @@ Test(rebuild, reuses_the_state_of_a_killed_process)
 }
 
 /*
- * A membership change can be recorded as committed on disk before the configuration that it
- * produces has been written. The log replay must stop at such a change.
+ * A membership change and the configuration that it produces are written to disk separately. The
+ * change can already be marked as committed while its configuration is still missing. The log
+ * replay must stop at such a change.
  */
 Test(rebuild, replay_stops_at_an_unrecorded_configuration)
 {

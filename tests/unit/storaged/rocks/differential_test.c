@@ -27,8 +27,8 @@ struct expected {
 };
 
 /*
- * Returns RocksDB options with larger write buffers than other tests use. This test writes so much
- * that it still produces enough SST files.
+ * Returns RocksDB options with larger write buffers than other tests use. Larger buffers mean fewer
+ * SST files, but this test writes so much data that it still gets enough of them.
  */
 static struct rocks_engine_options large_buffer_options(const char *dir)
 {
@@ -218,8 +218,8 @@ static void apply_on_both(struct pair *pair)
 /* ---- moving state between engines ---- */
 
 /*
- * Replaces one of the two engines with a new engine of the given kind, loaded from a snapshot of
- * the old engine.
+ * Replaces the engine of `side`, one of the two engines under comparison, with a new engine of the
+ * given kind. The new engine is loaded from a snapshot of the engine that it replaces.
  */
 static void move(struct pair *pair, struct side *side, const struct engine_kind *kind)
 {

@@ -94,8 +94,8 @@ Test(rocks_staging, changes_become_visible_only_with_the_commit)
 
 /*
  * A large batch is written in parts. If the batch is never committed, its parts must be discarded
- * even if they reached the disk. The test gets them onto the disk by closing the engine. In
- * production, a background flush can do that before a crash.
+ * even if they reached the disk. In production, the parts reach the disk if a background flush runs
+ * before a crash. The test closes the engine to get the same effect.
  */
 Test(rocks_staging, uncommitted_parts_are_discarded)
 {

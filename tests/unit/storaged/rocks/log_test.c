@@ -22,9 +22,9 @@ static int open_log(const char *path, uint64_t reserve_bytes, struct log_store *
 }
 
 /*
- * Writes a log with one entry per batch, and simulates a crash by exiting without closing the log.
- * Closing would flush the log to an SST file. Only a child process opens the database, because its
- * threads would not survive a later fork() in the parent.
+ * Writes a log with one entry per batch. Then simulates a crash by exiting without closing the log,
+ * because closing would flush the log to an SST file. The work runs in a child process. If the
+ * parent opened the database, RocksDB's threads would not survive a later fork().
  */
 static void leave_log(const char *path)
 {

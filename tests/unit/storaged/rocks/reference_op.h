@@ -43,8 +43,8 @@ struct reference_saved_result {
     enum ms_result_code code;
     uint64_t revision;
     /*
-     * The oldest revision needed to recompute this result if the command is applied a second time.
-     * The result can be recomputed only while that revision is in the history.
+     * If the command is applied a second time, its result may have to be recomputed from the
+     * history. That is possible only while the history still contains this revision.
      */
     uint64_t oldest_revision;
     uint8_t *body;

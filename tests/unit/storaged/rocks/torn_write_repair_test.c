@@ -71,8 +71,8 @@ static void write_log(struct log_file *log)
         log->ends[i - 1] = file_bytes(log->path);
     }
     /*
-     * Read RocksDB's log file now, because closing the store flushes that file's contents to an SST
-     * file.
+     * Read RocksDB's write-ahead log file before closing the store. Closing would flush the
+     * contents of that file to an SST file.
      */
     load(log);
     log_store_destroy(opened);

@@ -35,7 +35,10 @@ Test(snapshot, copy_equals_the_original)
     engine_meta(copy, &right);
     cr_assert_eq(memcmp(&left, &right, sizeof(left)), 0);
     expect_equal(world.engine, copy, left.revision);
-    /* Applying the same entries, including a compaction, must give both engines the same state. */
+    /*
+     * Apply the same further entries, including a compaction, to the original engine and to its
+     * copy. Both must end up with the same state.
+     */
     MUST(apply_create(copy, &apply, err));
     {
         struct fixture_random before = world.random;

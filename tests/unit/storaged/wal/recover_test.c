@@ -380,7 +380,10 @@ Test(wal_recover, a_commit_index_beyond_the_log_is_corruption)
     wal_fixture_fini(&f);
 }
 
-/* No entry could follow index UINT64_MAX, and first_index would wrap around to 0. */
+/*
+ * A reset of the log to index UINT64_MAX is rejected. No entry could follow that index, and
+ * first_index would wrap around to 0.
+ */
 Test(wal_recover, a_reset_to_the_maximum_index_is_rejected)
 {
     struct wal_record reset = {.type = WAL_RECORD_RESET,

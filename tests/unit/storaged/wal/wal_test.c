@@ -51,7 +51,9 @@ Test(wal, the_segment_size_can_change_between_opens)
     options.directory = f.dir;
     (void)wal_fixture_make_log(f.dir, 10, 1000);
     cr_assert_eq(wal_open(&options, &store, NULL, &err), MS_OK, "%s", err.text);
-    /* Together, these entries exceed the segment size that the WAL had when it was last open. */
+    /*
+     * The WAL was reopened with a larger segment size. Together, these entries exceed the old size.
+     */
     wal_fixture_put(store, 11, 30000);
     wal_fixture_put(store, 12, 30000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
@@ -249,8 +251,8 @@ Test(wal, a_failed_sync_is_not_retried)
     wal_fixture_put(store, 1, 10);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
     /*
-     * Make the write fail, because direct I/O has no separate sync call that could fail. The write
-     * itself makes the data durable.
+     * With direct I/O, the write itself makes the data durable, and there is no separate sync call.
+     * To simulate a failed sync, therefore, make the write fail.
      */
     disk.fail_at = 0;
     disk.sync_errno = EIO;
@@ -292,7 +294,7 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     cr_assert_eq(wal_fixture_open_with(f.dir, true, &io, &store, NULL, NULL), MS_OK);
     wal_fixture_put(store, ++last, 1000);
     cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-    /* Once this segment exists, all preallocated segments are ready. */
+    /* Wait for segment 3. Once it exists, all preallocated segments are ready. */
     wait_for_segment(store, f.dir, 3);
     __atomic_store_n(&disk.full, true, __ATOMIC_SEQ_CST);
     while (log_store_space(store, NULL) == MS_LOG_SPACE_OK) {

@@ -42,7 +42,8 @@ Test(liveness, pong_for_another_ping_is_ignored)
 }
 
 /*
- * If the supervisor itself was suspended, a missing PONG response does not indicate a hung worker.
+ * A worker that has not responded to a ping must not be considered hung if the supervisor itself
+ * was suspended in the meantime.
  */
 Test(liveness, restart_resets_ping_age)
 {

@@ -83,8 +83,8 @@ Test(restart_policy, cannot_run_status_has_its_own_class)
 }
 
 /*
- * An exit after a disk failure counts toward the restart limit, like a crash. Unlike a crash, it
- * cannot have corrupted memory, so the memory engine's state is not rebuilt.
+ * An exit after a disk failure counts toward the restart limit, like a crash. However, the memory
+ * engine's state is not rebuilt, because a disk failure cannot have corrupted memory.
  */
 Test(restart_policy, a_disk_failure_counts_but_leaves_memory_trusted)
 {

@@ -310,7 +310,10 @@ Test(grpc, fast_client_is_slowed_by_flow_control)
     struct ms_command command;
 
     for (size_t i = 0; i < COUNT; i++) {
-        /* Each message holds lease 5 and an unknown field as padding. */
+        /*
+         * Each message is a keep-alive request for lease 5, padded with a protobuf field that the
+         * server does not know.
+         */
         memcpy(body + i * BYTES, "\0\0\0\0\x3b\x08\5\x7a\x37", 9);
     }
     start(body, sizeof(body));

@@ -212,8 +212,8 @@ Test(ticket, a_write_during_a_quarantine_is_withdrawn_after_the_repair)
     set_halt(MS_OUTAGE_CORRUPT);
     cr_assert_eq(fixture.apid.store->deadlines.count, 1, "only the ticket's write may be pending");
     /*
-     * Report that the write was applied. This result would make apid keep the lock's key, but it
-     * comes from diverged state and must be ignored.
+     * Report that the write was applied. Normally this result would make apid keep the lock's key.
+     * Here apid must ignore the result, because the member's state has diverged.
      */
     apply_write(id, 5);
     set_halt(MS_OUTAGE_NONE);
