@@ -177,12 +177,12 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
     }
     if (leader_lacks_commits(health, message->term) ||
         (message->type == RAFT_MSG_APP && conflicts_with_applied(health, message, applied))) {
-        ms_log(MS_LOG_ERROR,
-               "not following the leader because it lacks writes that are committed on this "
-               "node; another member may have lost its data directory; back up this node "
-               "before replacing it",
-               MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
-               MS_F_U64("applied", applied));
+        ms_log(
+            MS_LOG_ERROR,
+            "not following the leader because it lacks writes that are committed on this "
+            "node; this can happen if another member has lost its data directory. Back up this node before you remove or rebuild it",
+            MS_F_U64("leader", message->from), MS_F_U64("term", message->term),
+            MS_F_U64("applied", applied));
         health->diverged_term = message->term;
         return false;
     }

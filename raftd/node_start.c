@@ -173,8 +173,7 @@ static bool may_run(struct raftd_node *node)
     (void)raftd_node_fail(
         node, MS_EINVAL,
         "member %ju was removed from the cluster; to add it again, start it with a new data "
-        "directory and --join. Exception: if only one voter remains and it cannot become "
-        "leader, start this member once with its current data directory and --join",
+        "directory and --join. If the cluster has had no leader since the removal and has only one voter left, first start this member once with its current data directory and --join",
         (uintmax_t)node->config.id);
     return false;
 }

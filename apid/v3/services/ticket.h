@@ -50,8 +50,8 @@ struct ticket_options {
 
 /*
  * Creates a ticket (a wait queue entry) for a Lock or Campaign call. `options` is copied. Returns
- * NULL if memory is exhausted. Also returns NULL if the keys of TICKETS_ABANDONED_MAX abandoned
- * calls are still waiting to be deleted.
+ * NULL if memory is exhausted, or if too many abandoned calls are waiting for cleanup (see
+ * TICKETS_ABANDONED_MAX).
  */
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options);
 

@@ -37,7 +37,8 @@ static int move_credential(struct arguments *arguments, enum option_credential k
     return MS_OK;
 }
 
-/* Moves the credentials from the environment to the options that the command line did not set. */
+/* Reads the credentials in environment variables, and unsets those variables. An option on the
+ * command line takes precedence over its variable. */
 static int take_variables(struct arguments *arguments, struct ms_err *err)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {

@@ -149,7 +149,7 @@ static bool model_permits(const struct ms_key_range *range, unsigned access)
     return true;
 }
 
-/* Replaces all roles with random ones. Alice does not have the role "other". */
+/* Creates four roles with random permissions, and grants three of them to alice. */
 static void randomize_roles(void)
 {
     static const char *const roles[] = {"r1", "r2", "r3", "other"};
