@@ -44,6 +44,25 @@ static bool requires_credentials(void *ctx)
     return store_requires_credentials(((const struct apid *)ctx)->store);
 }
 
+/* Records a request that the protection against web pages has rejected. */
+static void on_blocked(void *ctx, struct http_exchange *exchange, const struct request_input *input,
+                       const char *reason)
+{
+    const struct apid *apid = ctx;
+    struct ms_audit_record record = {0};
+
+    if (input->target.data != NULL) {
+        struct request_text target = input->target;
+        const struct request_text path = request_text_split(&target, '?');
+
+        ms_audit_set_bytes(&record, MS_AUDIT_DETAIL, path.data, path.len_bytes);
+    }
+    ms_audit_set_outcome(&record, MS_AUDIT_DENIED, reason);
+    audit_write(auth_create_origin(apid->audit, exchange,
+                                   v3_matches_request(input) ? "json" : "rest", "HttpRequest"),
+                &record);
+}
+
 int apid_init(struct apid *apid, const struct http_options *http, const struct store_options *store,
               const struct rest *rest, const struct watch_options *watches, struct ms_err *err)
 {
@@ -54,6 +73,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.on_request = on_request;
     http_options.wants_stream = wants_stream;
     http_options.requires_credentials = requires_credentials;
+    http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
     http_options.ctx = apid;
     rc = http_create(&http_options, &apid->http, err);
     if (rc != MS_OK) {
@@ -87,12 +107,14 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     }
     apid->rest = *rest;
     apid->rest.auth = apid->auth;
+    apid->rest.audit = apid->audit;
     apid->rest.store = apid->store;
     apid->rest.watches = apid->watches;
     apid->v3 = (struct v3){
         .store = apid->store,
         .watches = apid->watches,
         .auth = apid->auth,
+        .audit = apid->audit,
         .metrics = store->metrics,
         .status_page = store->status_page,
         .timeout_ms = rest->timeout_ms,
@@ -120,6 +142,7 @@ void apid_run_once(struct apid *apid, int wait_ms)
         wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
         wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
         wait_ms = min_wait_ms(wait_ms, auth_next_due_ms(apid->auth, now));
+        wait_ms = min_wait_ms(wait_ms, audit_next_due_ms(apid->audit));
         wait_ms = min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
         wait_ms = min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
     } else {
@@ -134,4 +157,5 @@ void apid_run_once(struct apid *apid, int wait_ms)
     watch_pump(apid->watches, now);
     store_pump(apid->store, now);
     watch_send(apid->watches);
+    audit_pump(apid->audit);
 }

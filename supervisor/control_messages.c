@@ -139,6 +139,18 @@ static void on_snapshot_failed(struct supervisor *s, struct worker *worker, cons
     admin_on_snapshot_failed(s->admin, &failed);
 }
 
+static void on_root_reset(struct supervisor *s, struct worker *worker, const void *payload)
+{
+    struct ms_control_root_reset response;
+
+    if (worker->role->role != MS_ROLE_APID) {
+        on_protocol_error(worker, "only apid may send ROOT_RESET");
+        return;
+    }
+    memcpy(&response, payload, sizeof(response));
+    admin_on_root_reset(s->admin, &response);
+}
+
 static void on_removed(struct supervisor *s, struct worker *worker)
 {
     if (worker->role->role != MS_ROLE_RAFTD) {
@@ -196,6 +208,9 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_MEMBER_RESPONSE:
         on_member_response(s, worker, message->payload);
         break;
+    case MS_CONTROL_ROOT_RESET:
+        on_root_reset(s, worker, message->payload);
+        break;
     case MS_CONTROL_REMOVED:
         on_removed(s, worker);
         break;
@@ -229,6 +244,8 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_MEMBER_REQUEST:
     case MS_CONTROL_READ_INDEX:
     case MS_CONTROL_TAKE_SNAPSHOT:
+    case MS_CONTROL_AUDIT_SOCKET:
+    case MS_CONTROL_RESET_ROOT:
     case MS_CONTROL_STORED_FD:
     case MS_CONTROL_TLS_BUNDLE:
         /*

@@ -1,6 +1,8 @@
 #include "apid/auth/auth.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "apid/auth/secret_cache.h"
 
@@ -434,6 +436,47 @@ void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_aut
     call->job = (struct password_job){.done = on_password_done, .attempt.password = password};
     ms_queue_append(&auth->waiting, &call->waiting);
     passwords_hash(auth->passwords, &call->job);
+}
+
+/* ---- identities for the audit log ---- */
+
+struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchange *exchange,
+                                        const char *api, const char *method)
+{
+    struct audit_origin *origin = http_alloc(exchange, sizeof(*origin));
+    const struct request_text name = http_client_name(exchange);
+
+    *origin = (struct audit_origin){
+        .audit = audit, .api = api, .method = method, .certificate_bytes = name.len_bytes};
+    http_client_socket_address(exchange, &origin->address.any);
+    if (name.len_bytes > 0) {
+        memcpy(origin->certificate, name.data, MIN(name.len_bytes, sizeof(origin->certificate)));
+    }
+    return origin;
+}
+
+void auth_name_user(const struct auth *auth, uint32_t user, struct audit_origin *origin)
+{
+    const struct ms_auth *state = origin != NULL ? store_auth(auth->options.store) : NULL;
+    const struct ms_auth_row *row =
+        state != NULL ? ms_auth_find_id(state, MS_AUTH_ADD_USER, user) : NULL;
+
+    if (row != NULL) {
+        audit_set_user(origin, row->value.name.data, row->value.name.len_bytes);
+    }
+}
+
+void auth_name_caller(const struct auth_call *call, const struct store_result *result,
+                      struct audit_origin *origin)
+{
+    const struct credentials *credentials = &call->credentials;
+
+    if (origin != NULL && result->code == MS_RESULT_WRONG_PASSWORD &&
+        credentials->kind == CREDENTIALS_PASSWORD) {
+        audit_set_user(origin, credentials->name.data, credentials->name.len_bytes);
+    } else {
+        auth_name_user(call->auth, call->user, origin);
+    }
 }
 
 /* ---- lifecycle and event loop ---- */

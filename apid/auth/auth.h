@@ -108,6 +108,23 @@ void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes 
  */
 void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password);
 
+/*
+ * Creates the origin of a request for the audit log, without a user. It lives as long as the
+ * request. `api` and `method` must be static.
+ */
+struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchange *exchange,
+                                        const char *api, const char *method);
+
+/* Puts the name of an identified user into `origin`. Does nothing if `origin` is NULL. */
+void auth_name_user(const struct auth *auth, uint32_t user, struct audit_origin *origin);
+
+/*
+ * Like auth_name_user(), for the result of auth_admit(). After a wrong password, uses the name that
+ * the client has claimed.
+ */
+void auth_name_caller(const struct auth_call *call, const struct store_result *result,
+                      struct audit_origin *origin);
+
 /* Cancels a call without running its callback. Does nothing if the call is not pending. */
 void auth_cancel(struct auth_call *call);
 

@@ -96,18 +96,26 @@ static bool is_misdirected(const struct http_exchange *exchange, const struct re
            (options->requires_credentials == NULL || !options->requires_credentials(options->ctx));
 }
 
+static void block(struct http_exchange *exchange, const struct request_input *input,
+                  enum api_error error, const char *reason)
+{
+    const struct http_options *options = &exchange->connection->server->options;
+    const struct response rejection = response_error(error);
+
+    if (options->on_blocked != NULL) {
+        options->on_blocked(options->ctx, exchange, input, reason);
+    }
+    http_respond(exchange, &rejection);
+}
+
 bool http_handle_cors(struct http_exchange *exchange, const struct request_input *input)
 {
     if (is_misdirected(exchange, input)) {
-        const struct response rejection = response_error(API_ERROR_HOST);
-
-        http_respond(exchange, &rejection);
+        block(exchange, input, API_ERROR_HOST, "host not allowed");
         return true;
     }
     if (is_disallowed(exchange)) {
-        const struct response rejection = response_error(API_ERROR_ORIGIN);
-
-        http_respond(exchange, &rejection);
+        block(exchange, input, API_ERROR_ORIGIN, "origin not allowed");
         return true;
     }
     if (request_text_equals(input->method, "OPTIONS") &&

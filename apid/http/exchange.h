@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/socket.h>
 
 #include "apid/http/request.h"
 #include "apid/http/response.h"
@@ -54,6 +55,12 @@ struct http_address {
 
 /* Returns the address from which the request came. */
 struct http_address http_client_address(const struct http_exchange *exchange);
+
+/*
+ * Writes the client's complete socket address to dst, which must hold a struct sockaddr_in6. This
+ * works even if the client has reset the connection. The family is AF_UNSPEC if it is not TCP.
+ */
+void http_client_socket_address(const struct http_exchange *exchange, struct sockaddr *dst);
 
 /* Returns the common name of the verified client certificate. It is empty if there is none. */
 struct request_text http_client_name(const struct http_exchange *exchange);

@@ -63,6 +63,9 @@ struct http_options {
      * checked against allowed_hosts.
      */
     bool (*requires_credentials)(void *ctx);
+    /* Called before a request is rejected for its origin or its Host header. May be NULL. */
+    void (*on_blocked)(void *ctx, struct http_exchange *exchange, const struct request_input *input,
+                       const char *reason);
     void *ctx;
 };
 

@@ -20,6 +20,7 @@ struct call {
     struct api_request request;
     struct ms_instant started;
     uint32_t user;
+    struct audit_origin *origin; /* NULL without --audit-log. */
 };
 
 /*

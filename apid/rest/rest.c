@@ -3,6 +3,7 @@
  */
 #include "apid/rest/rest.h"
 
+#include "apid/rest/list.h"
 #include "apid/rest/private.h"
 #include "common/clock.h"
 
@@ -22,6 +23,7 @@ static bool is_monitoring_target(struct request_text target)
 struct route {
     void (*start)(const struct call *call);
     enum ms_auth_need need;
+    const char *method; /* The corresponding method of etcd, for the audit log. */
     bool is_public;
 };
 
@@ -34,15 +36,15 @@ static void respond_with_status(const struct call *call)
 }
 
 static const struct route routes[] = {
-    [API_GET] = {reads_start, MS_NEED_ANY_USER},
-    [API_LIST] = {reads_start, MS_NEED_ANY_USER},
-    [API_PUT] = {writes_start, MS_NEED_ANY_USER},
-    [API_DELETE] = {writes_start, MS_NEED_ANY_USER},
-    [API_DELETE_PREFIX] = {writes_start, MS_NEED_ANY_USER},
-    [API_PATCH] = {writes_start, MS_NEED_ANY_USER},
-    [API_WATCH] = {watch_start, MS_NEED_OP},
-    [API_MEMBER_ADD] = {members_start, MS_NEED_ROOT},
-    [API_MEMBER_REMOVE] = {members_start, MS_NEED_ROOT},
+    [API_GET] = {reads_start, MS_NEED_ANY_USER, .method = "Range"},
+    [API_LIST] = {reads_start, MS_NEED_ANY_USER, .method = "Range"},
+    [API_PUT] = {writes_start, MS_NEED_ANY_USER, .method = "Put"},
+    [API_DELETE] = {writes_start, MS_NEED_ANY_USER, .method = "DeleteRange"},
+    [API_DELETE_PREFIX] = {writes_start, MS_NEED_ANY_USER, .method = "DeleteRange"},
+    [API_PATCH] = {writes_start, MS_NEED_ANY_USER, .method = "Txn"},
+    [API_WATCH] = {watch_start, MS_NEED_OP, .method = "Watch"},
+    [API_MEMBER_ADD] = {members_start, MS_NEED_ROOT, .method = "MemberAdd"},
+    [API_MEMBER_REMOVE] = {members_start, MS_NEED_ROOT, .method = "MemberRemove"},
     [API_HEALTH] = {respond_with_status, .is_public = true},
     [API_LIVEZ] = {respond_with_status, .is_public = true},
     [API_READYZ] = {respond_with_status, .is_public = true},
@@ -57,11 +59,33 @@ struct admission {
     struct auth_call auth_call;
 };
 
+/* Records a request in the audit log if auth_admit() has denied it. */
+static void audit_admission(const struct admission *admission, const struct store_result *result)
+{
+    const struct call *call = &admission->call;
+    const struct api_request *request = &call->request;
+    struct ms_op op = {.kind = MS_OP_RANGE,
+                       .range = {.key = request->key, .key_bytes = request->key_bytes}};
+
+    auth_name_caller(&admission->auth_call, result, call->origin);
+    if (request->kind == API_WATCH) {
+        op = *admission->auth_call.request.op;
+    } else if (request->kind == API_LIST || request->kind == API_DELETE_PREFIX ||
+               request->kind == API_PATCH) {
+        list_range(request, http_alloc(call->exchange, LIST_RANGE_BYTES(request)), &op.range);
+    }
+    store_audit_denial(call->origin, routes[request->kind].need == MS_NEED_ROOT ? NULL : &op,
+                       result);
+}
+
 static void on_admitted(void *ctx, const struct store_result *result)
 {
     struct admission *admission = ctx;
 
     admission->call.user = admission->auth_call.user;
+    if (admission->call.origin != NULL) {
+        audit_admission(admission, result);
+    }
     if (!call_reject_if_failed(&admission->call, result)) {
         routes[admission->call.request.kind].start(&admission->call);
     }
@@ -89,8 +113,12 @@ static void admit(struct call *call)
         *op = (struct ms_op){.kind = MS_OP_RANGE, .range = watch_range_of(call)};
         request.op = op;
     }
+    if (call->rest->audit != NULL && !route->is_public) {
+        call->origin = auth_create_origin(call->rest->audit, call->exchange, "rest", route->method);
+    }
     if (route->is_public || (!is_linearizable && auth_admit_now(call->rest->auth, call->exchange,
                                                                 &request, &call->user))) {
+        auth_name_user(call->rest->auth, call->user, call->origin);
         route->start(call);
         return;
     }

@@ -27,6 +27,7 @@ struct rest {
     struct store *store;
     struct watch_hub *watches;
     struct auth *auth;
+    struct audit *audit; /* NULL without --audit-log. */
     struct ms_metrics *metrics;
     uint64_t timeout_ms; /* Request timeout. */
     uint64_t election_timeout_ms;

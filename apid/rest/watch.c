@@ -313,7 +313,8 @@ void watch_start(const struct call *call)
                                                  .ctx = event_stream,
                                                  .interval = WATCH_INTERVAL_KEEPALIVE,
                                                  .ends_in_outage = true,
-                                                 .user = call->user};
+                                                 .user = call->user,
+                                                 .origin = call->origin};
     watch_stream_init(hub, &event_stream->stream);
     if (watch_is_ready(hub)) {
         start_watch(event_stream);

@@ -8,8 +8,8 @@ static void detach(struct store_call *call)
     ms_queue_remove(&((struct store_backup *)call)->node);
 }
 
-static const struct store_call_kind backups_kind = {.timeout_status = STORE_READ_TIMEOUT,
-                                                    .detach = detach};
+static const struct store_call_kind backups_kind = {
+    .timeout_status = STORE_READ_TIMEOUT, .detach = detach, .audit = audit_records_backup};
 
 void store_read_backup(struct store *store, struct store_backup *backup)
 {

@@ -42,8 +42,16 @@ void call_unlink(struct store_call *call)
     call->store = NULL;
 }
 
+void call_audit(const struct store_call *call, const struct store_result *result)
+{
+    if (call->origin != NULL && call->kind->audit != NULL) {
+        call->kind->audit(call, result);
+    }
+}
+
 void call_finish(struct store_call *call, const struct store_result *result)
 {
+    call_audit(call, result);
     call_unlink(call);
     call->done(call->ctx, result);
 }
@@ -60,6 +68,7 @@ void call_reject_halted(const struct store_call *call)
 
 void store_cancel(struct store_call *call)
 {
+    call_audit(call, NULL);
     call_unlink(call);
 }
 

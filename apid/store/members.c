@@ -11,8 +11,8 @@ static void detach(struct store_call *call)
     call->store->changes_count--;
 }
 
-static const struct store_call_kind changes_kind = {.timeout_status = STORE_TIMEOUT,
-                                                    .detach = detach};
+static const struct store_call_kind changes_kind = {
+    .timeout_status = STORE_TIMEOUT, .detach = detach, .audit = audit_records_member_change};
 
 void store_change_member(struct store *store, struct store_member_change *change)
 {

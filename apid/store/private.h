@@ -15,6 +15,7 @@
  *   access.c       holds the users and roles, and authorizes reads
  *   worker_link.c  closes a link to raftd or storaged
  *   call.c         admission, deadlines and completion of calls
+ *   audit_records.c  describes the outcomes of calls in the audit log
  *
  * inflight, barrier and outage are standalone data structures that do no I/O.
  */
@@ -130,6 +131,17 @@ static inline void store_record_revision(struct store *store, uint64_t revision)
     }
 }
 
+/* ---- audit_records.c; see the `audit` callback of struct store_call_kind ---- */
+
+/* Records a proposal. A transaction gets one record for each of its writes. */
+void audit_records_proposal(const struct store_call *call, const struct store_result *result);
+
+/* Records a membership change or a leadership transfer. */
+void audit_records_member_change(const struct store_call *call, const struct store_result *result);
+
+/* Records the start of a snapshot download, or its denial. */
+void audit_records_backup(const struct store_call *call, const struct store_result *result);
+
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
 struct store_call_kind {
@@ -145,6 +157,9 @@ struct store_call_kind {
      * others.
      */
     bool (*outlasts_halt)(const struct store_call *call);
+    /* Optional. Records the end of a call that has an origin. `result` is NULL if it is canceled.
+     */
+    void (*audit)(const struct store_call *call, const struct store_result *result);
 };
 
 /*
@@ -163,6 +178,9 @@ void call_extend(struct store_call *call, struct ms_instant deadline);
  * callback.
  */
 void call_unlink(struct store_call *call);
+
+/* Records the end of a pending call in the audit log. `result` is NULL if the call is canceled. */
+void call_audit(const struct store_call *call, const struct store_result *result);
 
 /* Removes a store call from all queues and passes `result` to its `done` callback. */
 void call_finish(struct store_call *call, const struct store_result *result);

@@ -43,7 +43,8 @@ static bool outlasts_halt(const struct store_call *call)
 static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TIMEOUT,
                                                       .detach = detach,
                                                       .extend = extend,
-                                                      .outlasts_halt = outlasts_halt};
+                                                      .outlasts_halt = outlasts_halt,
+                                                      .audit = audit_records_proposal};
 
 /* ---- admission ------------------------------------------------------------------------------- */
 

@@ -68,6 +68,7 @@ static int read_view(struct store *store, const struct store_read_request *req)
     } else {
         rc = view_check_auth(&store->view);
         if (rc == MS_OK) {
+            store_audit_denial(req->call.origin, req->op, &result);
             req->call.done(req->call.ctx, &result);
         }
     }
@@ -140,6 +141,7 @@ static void step(struct store *store, struct store_read_request *req)
     read->result = (struct ms_result_writer){0};
     call_unlink(&req->call);
     if (rc == MS_OK && !access_permits_op(store, req, &denial)) {
+        store_audit_denial(req->call.origin, req->op, &denial);
         req->call.done(req->call.ctx, &denial);
     } else if (rc == MS_OK) {
         rc = read_result_finish_body(req, code, &body);

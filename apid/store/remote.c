@@ -170,6 +170,7 @@ static bool deny(struct store *store, struct store_read_request *req)
     if (access_permits_op(store, req, &denial)) {
         return false;
     }
+    store_audit_denial(req->call.origin, req->op, &denial);
     call_finish(&req->call, &denial);
     return true;
 }
@@ -291,6 +292,7 @@ static bool on_leases(struct store *store, struct store_read_request *req, const
     payload = (struct ms_lease_payload){.at = body + sizeof(info),
                                         .left_bytes = body_bytes - sizeof(info)};
     if (!access_permits_leases(store, req, payload, &denial)) {
+        store_audit_denial(req->call.origin, req->op, &denial);
         call_finish(&req->call, &denial);
         return true;
     }

@@ -100,6 +100,13 @@ int store_create(const struct store_options *options, struct store **out, struct
     return MS_OK;
 }
 
+void store_audit_pending(struct store *store)
+{
+    for (size_t i = 0; i < store->deadlines.count; i++) {
+        call_audit(MS_CONTAINER_OF(store->deadlines.nodes[i], struct store_call, timer), NULL);
+    }
+}
+
 void store_destroy(struct store *store)
 {
     if (store == NULL) {

@@ -23,6 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "apid/audit/audit.h"
 #include "apid/store/barrier.h"
 #include "apid/store/inflight.h"
 #include "common/auth/decide.h"
@@ -98,6 +99,9 @@ struct store_result {
     uint64_t left_bytes;   /* for a backup, the bytes remaining after this chunk */
 };
 
+/* Returns true if a proposal with this result might have taken effect, or might do so later. */
+bool store_is_outcome_unknown(const struct store_result *result);
+
 typedef void store_done(void *ctx, const struct store_result *result);
 
 struct store_call_kind;
@@ -107,6 +111,8 @@ struct store_call {
     store_done *done;
     void *ctx;
     struct ms_instant deadline;
+    /* If not NULL, the store records the call in the audit log if it is a change or is denied. */
+    const struct audit_origin *origin;
     /* The remaining fields are private to the store. */
     /* the store that is executing this call; NULL unless the call is pending */
     struct store *store;
@@ -268,6 +274,19 @@ bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_re
 bool store_authorize_range(struct store *store, uint32_t user, const struct ms_key_range *range,
                            struct store_result *denial);
 
+/* ---- the audit log, for requests that end without a store call ---- */
+
+/*
+ * Records a request and its result. `op` supplies the key range, and may be NULL. If the result is
+ * a denial that names a key, the range that starts at this key is recorded.
+ */
+void store_audit_request(const struct audit_origin *origin, const struct ms_op *op,
+                         const struct store_result *result);
+
+/* Like store_audit_request(), but does nothing if `origin` is NULL or the result is no denial. */
+void store_audit_denial(const struct audit_origin *origin, const struct ms_op *op,
+                        const struct store_result *result);
+
 /* ---- members ----------------------------------------------------------------------------------*/
 
 /*
@@ -373,6 +392,9 @@ struct store_options {
 
 /* Creates the store. The status and metrics pages must outlive it. Returns MS_ENOMEM on failure. */
 int store_create(const struct store_options *options, struct store **out, struct ms_err *err);
+
+/* Records the pending changes in the audit log, with an unknown outcome. Call it before exiting. */
+void store_audit_pending(struct store *store);
 
 /*
  * Closes the engine and the links, and frees the store. Pending calls are dropped without running

@@ -68,6 +68,7 @@ void watch_stream_init(struct watch_hub *hub, struct watch_stream *stream)
                                     .interval = stream->interval,
                                     .ends_in_outage = stream->ends_in_outage,
                                     .user = stream->user,
+                                    .origin = stream->origin,
                                     .hub = hub};
     ms_queue_init(&stream->watches);
     ms_queue_init(&stream->parked);
@@ -244,6 +245,8 @@ static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
 
         node = ms_queue_next(&stream->watches, node);
         if (!store_authorize_range(hub->options.store, stream->user, &range, &denial)) {
+            store_audit_denial(stream->origin, &(struct ms_op){.kind = MS_OP_RANGE, .range = range},
+                               &denial);
             /*
              * Omit the denied key from the error. That key is stored in the watch, which is freed
              * next.

@@ -117,6 +117,7 @@ struct watch_stream {
      */
     bool ends_in_outage;
     uint32_t user; /* The user whose permissions apply to the watches of the stream. */
+    const struct audit_origin *origin; /* If not NULL, denials are recorded in the audit log. */
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
     struct ms_queue_node node; /* Links the stream into hub->streams. */

@@ -16,11 +16,17 @@ enum admin_request_kind {
     ADMIN_REQUEST_SNAPSHOT, /* storaged takes a snapshot. */
     /* storaged takes a snapshot, which is passed to the client or copied to a file. */
     ADMIN_REQUEST_BACKUP,
+    ADMIN_REQUEST_RESET_ROOT, /* apid proposes a new password for the user root. */
 };
 
 struct admin_request {
     enum admin_request_kind kind;
     bool json; /* True if the response should be JSON. */
+    /* The following three fields are for the audit log, and also apply to synchronous commands. */
+    const char *operation; /* Static name of the command, or NULL if it changes nothing. */
+    const char *argument;  /* Argument of a synchronous command, which points into its line. */
+    bool is_outcome_unknown;
+    struct ms_control_reset_root reset_root;
     /* The code that sends this request to raftd fills in the request id and the deadline. */
     struct ms_control_member_request member;
     /* The following fields apply to backups. */

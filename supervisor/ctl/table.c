@@ -170,6 +170,11 @@ const struct ctl_command ctl_commands[] = {
     {{"auth", "status", 0, 0, "auth status", .options = OPTIONS_DATA},
      "show whether authentication is enabled",
      .run_data = ctl_auth_status},
+    {{"auth", "reset-root", 0, 0, "auth reset-root", .options = OPTIONS_NODE | OPTION(INTERACTIVE)},
+     "set a new password for root, without a login",
+     "Uses the admin socket of a node on this machine. Prompts for the password, or\n"
+     "reads it from the first line of standard input.\n",
+     .run = ctl_reset_root},
 
 #include "supervisor/admin/commands.def"
 

@@ -57,6 +57,10 @@ function statusBadge({node, downSinceMs}) {
 }
 
 function securityWarning({node}) {
+    if (node?.metrics.sum('api_cleartext_passwords') > 0) {
+        return notice('warn', 'This node does not use TLS.', 'It listens beyond loopback, so ',
+            'passwords and tokens cross the network in clear text.');
+    }
     return node?.metrics.sum('api_unprotected') > 0 &&
         notice('warn', 'This node is not protected.', 'It listens beyond loopback without ',
             'authentication, so anyone who can reach it can read and change all data.');

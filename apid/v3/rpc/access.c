@@ -1,5 +1,9 @@
 #include "apid/v3/rpc/access.h"
 
+#include <string.h>
+
+#include "apid/v3/rpc/request_keys.h"
+
 /*
  * The authorization that a method requires before its handler runs. Permissions for particular keys
  * and leases are checked later, by the store.
@@ -102,6 +106,13 @@ static void on_admitted(void *ctx, const struct store_result *result)
 
     rpc->user = rpc->auth_call->user;
     rpc->denial = v3_error_of_result(result->code);
+    auth_name_caller(rpc->auth_call, result, rpc->origin);
+    if (rpc->origin != NULL) {
+        const struct ms_op op = {.kind = MS_OP_RANGE,
+                                 .range = request_keys_of(rpc->reply.call->id, rpc->request)};
+
+        store_audit_denial(rpc->origin, &op, result);
+    }
     if (result->status != STORE_OK) {
         rpc_reject(rpc, v3_error_of_store(result->status));
     } else if (rpc->denial != V3_ERROR_NONE && watch_creation(rpc) == NULL) {
@@ -118,9 +129,15 @@ void access_serve(struct rpc *rpc)
     struct auth_call *call;
 
     rpc->denial = V3_ERROR_NONE;
+    if (rpc->v3->audit != NULL && rpc->origin == NULL) {
+        rpc->origin = auth_create_origin(rpc->v3->audit, rpc->reply.exchange,
+                                         reply_is_grpc(&rpc->reply) ? "grpc" : "json",
+                                         strrchr(rpc->reply.call->grpc_path, '/') + 1);
+    }
     if (rule->is_public || is_watch_cancellation(rpc) ||
         (!rule->is_linearizable &&
          auth_admit_now(rpc->v3->auth, rpc->reply.exchange, &request, &rpc->user))) {
+        auth_name_user(rpc->v3->auth, rpc->user, rpc->origin);
         rpc->handler(rpc);
         return;
     }

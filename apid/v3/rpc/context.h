@@ -29,6 +29,7 @@ struct v3 {
     struct store *store;
     struct watch_hub *watches;
     struct auth *auth;
+    struct audit *audit; /* NULL without --audit-log. */
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     uint64_t timeout_ms; /* Request timeout. */

@@ -196,8 +196,10 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
 {
     rpc->pending_call = store_call;
     rpc->next = next;
-    return (struct store_call){
-        .done = done, .ctx = rpc, .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
+    return (struct store_call){.done = done,
+                               .ctx = rpc,
+                               .origin = rpc->origin,
+                               .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
 }
 
 /* Proposes `command`. `op` is the operation of an MS_COMMAND_OP command, and NULL otherwise. */

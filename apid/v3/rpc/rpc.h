@@ -36,7 +36,8 @@ struct rpc {
     struct reply reply;  /* The call's HTTP exchange, method and encoding. */
     const void *request; /* The decoded request message, which points into the request body. */
     struct v3_arena arena;
-    uint32_t user;        /* The user who sent the request; see access.h. */
+    uint32_t user;               /* The user who sent the request; see access.h. */
+    struct audit_origin *origin; /* NULL without --audit-log. */
     enum v3_error denial; /* Why a request to create a watch must be rejected, or V3_ERROR_NONE. */
     struct ms_op op; /* The operation that rpc_operate() executes. The service sets this field. */
     /* The lease query that rpc_read_leases() executes. The service sets this field. */

@@ -205,8 +205,19 @@ void v3_auth_user_change_password(struct rpc *rpc)
     set_password(rpc, change, request->password, request->hashed_password);
 }
 
-static void on_logged_in(struct rpc *rpc, const struct store_result *result)
+static void on_login_done(void *ctx, const struct store_result *result)
 {
+    struct rpc *rpc = ctx;
+    const struct v3_authenticate_request *request = rpc->request;
+
+    if (rpc->origin != NULL) {
+        audit_set_user(rpc->origin, request->name.data, request->name.len_bytes);
+        store_audit_request(rpc->origin, NULL, result);
+    }
+    if (result->status != STORE_OK || result->code != MS_RESULT_OK) {
+        rpc_reject(rpc, v3_error_of_denial(result));
+        return;
+    }
     rpc_respond(rpc, &(struct v3_authenticate_response){
                          .header = current_header(rpc),
                          .token = {.data = result->body, .len_bytes = result->body_bytes}});
@@ -215,9 +226,10 @@ static void on_logged_in(struct rpc *rpc, const struct store_result *result)
 void v3_auth_authenticate(struct rpc *rpc)
 {
     const struct v3_authenticate_request *request = rpc->request;
-    struct auth_call *call = rpc_begin_auth_call(rpc, on_logged_in);
+    struct auth_call *call = rpc_begin_auth_call(rpc, NULL);
 
     if (call != NULL) {
+        call->done = on_login_done;
         auth_login(rpc->v3->auth, call, rpc_auth_bytes(request->name),
                    rpc_auth_bytes(request->password));
     }

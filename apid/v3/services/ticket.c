@@ -20,6 +20,8 @@ struct ticket {
     struct v3 *v3;
     /* The Lock or Campaign call that owns this ticket, or NULL once that call has ended. */
     struct rpc *rpc;
+    /* An owned copy of the call's origin, or NULL without --audit-log. */
+    struct audit_origin *origin;
     struct ticket_options options;
     struct ms_key_range key;
     /* The state of the ticket's key after the last ticket_write(). */
@@ -46,6 +48,22 @@ struct ticket {
     uint8_t data[];
 };
 
+/* Allocates a zeroed ticket. `origin` is copied, and may be NULL. Returns NULL on failure. */
+static struct ticket *allocate(size_t data_bytes, const struct audit_origin *origin)
+{
+    struct ticket *ticket = calloc(1, sizeof(*ticket) + data_bytes);
+
+    if (ticket != NULL && origin != NULL) {
+        ticket->origin = malloc(sizeof(*origin));
+        if (ticket->origin == NULL) {
+            free(ticket);
+            return NULL;
+        }
+        *ticket->origin = *origin;
+    }
+    return ticket;
+}
+
 struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *options)
 {
     const struct ms_key_range *queue = &options->queue;
@@ -56,8 +74,9 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     if (rpc->v3->abandoned_count >= TICKETS_ABANDONED_MAX) {
         return NULL;
     }
-    ticket = calloc(1, sizeof(*ticket) + queue->key_bytes + LEASE_TEXT_BYTES + queue->end_bytes +
-                           options->value.len_bytes);
+    ticket =
+        allocate(queue->key_bytes + LEASE_TEXT_BYTES + queue->end_bytes + options->value.len_bytes,
+                 rpc->origin);
     if (ticket == NULL) {
         return NULL;
     }
@@ -113,6 +132,7 @@ static void destroy(struct ticket *ticket)
 {
     ms_queue_remove(&ticket->abandoned);
     ticket->v3->abandoned_count--;
+    free(ticket->origin);
     free(ticket);
 }
 
@@ -124,6 +144,7 @@ static void propose(struct ticket *ticket, uint32_t user, store_done *done,
     ticket->proposal = (struct store_proposal){
         .call = {.done = done,
                  .ctx = ticket,
+                 .origin = ticket->origin,
                  .deadline = ms_clock_add_ms(ms_clock_now(), ticket->v3->timeout_ms)},
         .command = {.kind = MS_COMMAND_OP, .user = user},
         .op = &ticket->txn,
@@ -193,7 +214,9 @@ void ticket_release(struct ticket *ticket)
  */
 static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
 {
-    struct ticket *ticket = calloc(1, sizeof(*ticket) + record->key_bytes);
+    const struct audit_origin origin = {
+        .audit = ((struct v3 *)ctx)->audit, .api = "internal", .method = "Lock"};
+    struct ticket *ticket = allocate(record->key_bytes, origin.audit != NULL ? &origin : NULL);
 
     if (ticket == NULL) {
         return MS_ENOMEM;

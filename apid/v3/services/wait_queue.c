@@ -101,7 +101,8 @@ void wait_queue_init(struct wait_queue *queue)
         .unsent = unsent,
     };
 
-    queue->stream = (struct watch_stream){.calls = &calls, .ctx = queue, .user = queue->rpc->user};
+    queue->stream = (struct watch_stream){
+        .calls = &calls, .ctx = queue, .user = queue->rpc->user, .origin = queue->rpc->origin};
     watch_stream_init(queue->rpc->v3->watches, &queue->stream);
     http_detect_disconnect(queue->rpc->reply.exchange);
 }

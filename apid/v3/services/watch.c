@@ -307,6 +307,7 @@ void v3_watch(struct rpc *rpc)
         return;
     }
     watcher->stream.user = rpc->user;
+    watcher->stream.origin = rpc->origin;
     if (watch_is_ready(rpc->v3->watches)) {
         serve(watcher);
     } else {

@@ -10,11 +10,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/auth/password.h"
 #include "common/err.h"
 #include "common/exit_codes.h"
 #include "supervisor/admin/command.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/local.h"
 #include "supervisor/worker/process.h"
 
@@ -163,4 +165,42 @@ int ctl_admin(const struct arguments *arguments)
         (void)process_exits_within(node, -1);
     }
     return MS_EXIT_OK;
+}
+
+/* Reads the new password of root, and computes its hash. */
+static int hash_new_password(const struct arguments *arguments, char hash[MS_PASSWORD_HASH_BYTES],
+                             struct ms_err *err)
+{
+    struct credentials root;
+    int rc = credentials_load_new(&root, "root", arguments, err);
+    const struct ms_auth_bytes password = {(const uint8_t *)root.password,
+                                           strnlen(root.password, sizeof(root.password))};
+
+    if (rc == MS_OK && password.len_bytes > MS_PASSWORD_BYTES_MAX) {
+        rc = ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",
+                        MS_PASSWORD_BYTES_MAX);
+    } else if (rc == MS_OK && ms_password_hash(password, hash) != MS_OK) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
+    }
+    explicit_bzero(&root, sizeof(root));
+    return rc;
+}
+
+int ctl_reset_root(const struct arguments *arguments)
+{
+    char hash[MS_PASSWORD_HASH_BYTES];
+    char line[ADMIN_LINE_BYTES_MAX];
+    struct ms_err err = {0};
+    pid_t node;
+    int rc = hash_new_password(arguments, hash, &err);
+
+    if (rc == MS_EUSAGE) {
+        return arguments_usage_error(arguments, err.text);
+    }
+    if (rc == MS_OK) {
+        (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
+                       arguments_has(arguments, OPTION_JSON) ? " --json" : "");
+        rc = send_command(local_socket(arguments), line, &node, &err);
+    }
+    return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }

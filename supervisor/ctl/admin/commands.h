@@ -13,6 +13,9 @@
  */
 int ctl_admin(const struct arguments *arguments);
 
+/* Runs `auth reset-root`: reads a new password for root, and sends its hash to the node. */
+int ctl_reset_root(const struct arguments *arguments);
+
 /* Runs `snapshot`: asks the node to take a snapshot and waits for it. */
 int ctl_snapshot(const struct arguments *arguments);
 

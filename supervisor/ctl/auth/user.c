@@ -12,7 +12,7 @@
 int ctl_user_add(struct command_context *ctx, struct ms_err *err)
 {
     struct credentials new;
-    const int rc = credentials_load_new(&new, ctx->arguments, err);
+    const int rc = credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err);
     const struct bytes name = bytes_of(new.user);
 
     if (rc != MS_OK) {
@@ -28,7 +28,7 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
 int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
 {
     struct credentials new;
-    const int rc = credentials_load_new(&new, ctx->arguments, err);
+    const int rc = credentials_load_new(&new, ctx->arguments->operands[0], ctx->arguments, err);
 
     if (rc != MS_OK) {
         return rc;

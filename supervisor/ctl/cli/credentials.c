@@ -249,10 +249,9 @@ static int read_new_password(const struct arguments *arguments, struct credentia
     return rc;
 }
 
-int credentials_load_new(struct credentials *out, const struct arguments *arguments,
-                         struct ms_err *err)
+int credentials_load_new(struct credentials *out, const char *user,
+                         const struct arguments *arguments, struct ms_err *err)
 {
-    const char *user = arguments->operands[0];
     const char *password = arguments->text[OPTION_NEW_PASSWORD];
     const bool has_none = arguments_has(arguments, OPTION_NO_PASSWORD);
     const bool may_split = arguments->syntax->takes_new_user && password == NULL && !has_none;

@@ -35,11 +35,11 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
                      enum credentials_purpose purpose, struct ms_err *err);
 
 /*
- * Gets the user that the first operand names, and a new password for that user. The password comes
+ * Gets a new password for `user`, which is an operand of the command or a fixed name. It comes
  * from the command line, from a prompt with confirmation, or from the next line of standard input.
  * It is empty only with --no-password. Returns MS_EUSAGE if the password is missing or invalid.
  */
-int credentials_load_new(struct credentials *out, const struct arguments *arguments,
-                         struct ms_err *err);
+int credentials_load_new(struct credentials *out, const char *user,
+                         const struct arguments *arguments, struct ms_err *err);
 
 #endif

@@ -131,35 +131,22 @@ Test(listeners, single_node_starts_without_peer_port)
     listener_set_close(&other);
 }
 
-/*
- * Returns the value of the MS_METRIC_API_UNPROTECTED gauge for an API whose only socket is bound to
- * `ipv4`.
- */
-static uint64_t unprotected_gauge(uint32_t ipv4, bool authenticates)
+/* Returns true if a socket that is bound to `ipv4` counts as exposed. */
+static bool is_exposed(uint32_t ipv4)
 {
     /* The socket is bound, but never listens. */
     const struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(ipv4)};
-    struct listeners listeners = {.api = {.count = 1, .fds = {socket(AF_INET, SOCK_STREAM, 0)}}};
-    struct ms_metrics_page *page;
-    struct ms_metrics *metrics;
-    uint64_t value;
-    int page_fd;
+    struct listener_set set = {.count = 1, .fds = {socket(AF_INET, SOCK_STREAM, 0)}};
+    bool result;
 
-    cr_assert_eq(bind(listeners.api.fds[0], (const struct sockaddr *)&address, sizeof(address)), 0);
-    cr_assert_eq(ms_metrics_page_create(&page_fd, NULL), MS_OK);
-    cr_assert_eq(ms_metrics_page_map(page_fd, &page, NULL), MS_OK);
-    metrics = ms_metrics_slot(page, MS_ROLE_SUPERVISOR, 0);
-    listeners_report_exposure(&listeners, authenticates, metrics);
-    value = ms_metrics_get(metrics, MS_METRIC_API_UNPROTECTED);
-    ms_metrics_page_unmap(page);
-    (void)close(page_fd);
-    listeners_close(&listeners);
-    return value;
+    cr_assert_eq(bind(set.fds[0], (const struct sockaddr *)&address, sizeof(address)), 0);
+    result = listener_set_is_exposed(&set);
+    listener_set_close(&set);
+    return result;
 }
 
-Test(listeners, an_api_beyond_loopback_is_unprotected_without_client_certificates)
+Test(listeners, only_sockets_beyond_loopback_are_exposed)
 {
-    cr_assert_eq(unprotected_gauge(INADDR_LOOPBACK + 1, false), 0);
-    cr_assert_eq(unprotected_gauge(INADDR_ANY, false), 1);
-    cr_assert_eq(unprotected_gauge(INADDR_ANY, true), 0);
+    cr_assert_not(is_exposed(INADDR_LOOPBACK + 1));
+    cr_assert(is_exposed(INADDR_ANY));
 }

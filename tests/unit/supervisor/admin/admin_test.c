@@ -207,6 +207,12 @@ Test(admin_execute, commands_invoke_their_actions)
     cr_assert_str_eq(calls, "restart debugstop");
 }
 
+Test(admin_execute, reset_root_rejects_a_password_without_repeating_it)
+{
+    expect_error("auth reset-root hunter2", "not a supported password hash");
+    cr_assert_null(strstr(run("auth reset-root hunter2"), "hunter2"));
+}
+
 Test(admin_execute, help_lists_the_commands)
 {
     static const char *const names[] = {"status",
@@ -223,6 +229,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "leader transfer [ID]",
                                         "snapshot",
                                         "backup FILE [--local]",
+                                        "auth reset-root HASH",
                                         "stop",
                                         "help"};
     json_t *parsed;
@@ -427,7 +434,7 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         run("status --json"),
         "{\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
         "\"last_index\":9,\"commit\":9,\"applied\":9,\"snapshot_index\":0,\"revision\":7,"
-        "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0},"
+        "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0,\"auth_enabled\":false},"
         "\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
         "\"state\":\"running\",\"restarts\":0,\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,"
         "\"state\":\"waiting\",\"restarts\":3,\"uptime_ms\":0}],\"members\":[{\"id\":1,"

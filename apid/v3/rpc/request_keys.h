@@ -1,0 +1,17 @@
+/*
+ * Finds the keys that a request names, for the audit log. A request that fails authentication is
+ * never converted to an operation, so its keys come directly from the message.
+ */
+#ifndef METASTORE_APID_V3_RPC_REQUEST_KEYS_H
+#define METASTORE_APID_V3_RPC_REQUEST_KEYS_H
+
+#include "apid/v3/codec/codec.h"
+#include "common/kv/op.h"
+
+/*
+ * Returns the key range of a decoded request, which is empty if the method has none. For a Txn,
+ * that is the range of its first operation or compare. The result points into the request.
+ */
+struct ms_key_range request_keys_of(enum v3_call_id method, const void *request);
+
+#endif

@@ -1,0 +1,120 @@
+#include "common/ipc/audit_record.h"
+
+#include <string.h>
+
+#include "common/err.h"
+#include "common/le.h"
+
+#define LENGTH_BYTES       2
+#define FIELD_HEADER_BYTES 9
+
+static const size_t limits[] = {
+#define LIMIT(name, json, limit) (limit),
+    MS_AUDIT_FIELDS(LIMIT)
+#undef LIMIT
+};
+
+#define ADD_SIZE(name, json, limit) +FIELD_HEADER_BYTES + (limit)
+_Static_assert(LENGTH_BYTES MS_AUDIT_FIELDS(ADD_SIZE) <= MS_AUDIT_RECORD_BYTES_MAX,
+               "a record with all fields must fit");
+
+void ms_audit_set_number(struct ms_audit_record *record, enum ms_audit_field field, uint64_t number)
+{
+    record->values[field] = (struct ms_audit_value){.is_set = true, .number = number};
+}
+
+void ms_audit_set_bytes(struct ms_audit_record *record, enum ms_audit_field field, const void *data,
+                        size_t len_bytes)
+{
+    record->values[field] =
+        (struct ms_audit_value){.is_set = len_bytes > 0, .number = len_bytes, .text = data};
+}
+
+void ms_audit_set_text(struct ms_audit_record *record, enum ms_audit_field field, const char *text)
+{
+    ms_audit_set_bytes(record, field, text, text != NULL ? strlen(text) : 0);
+}
+
+void ms_audit_set_outcome(struct ms_audit_record *record, const char *outcome, const char *error)
+{
+    ms_audit_set_text(record, MS_AUDIT_OUTCOME, outcome);
+    ms_audit_set_text(record, MS_AUDIT_ERROR, error);
+}
+
+void ms_audit_set_member_change(struct ms_audit_record *record, enum ms_member_operation operation,
+                                node_id id)
+{
+    static const char *const names[] = {
+        [MS_MEMBER_ADD_VOTER] = "MemberAdd",     [MS_MEMBER_ADD_LEARNER] = "MemberAddLearner",
+        [MS_MEMBER_PROMOTE] = "MemberPromote",   [MS_MEMBER_REMOVE] = "MemberRemove",
+        [MS_MEMBER_UPDATE_URL] = "MemberUpdate", [MS_MEMBER_TRANSFER] = "MoveLeader"};
+
+    ms_audit_set_text(record, MS_AUDIT_OPERATION, names[operation]);
+    if (id != 0) {
+        ms_audit_set_number(record, MS_AUDIT_MEMBER, id);
+    }
+}
+
+size_t ms_audit_text_bytes(const struct ms_audit_record *record, enum ms_audit_field field)
+{
+    const uint64_t len_bytes = record->values[field].number;
+
+    return len_bytes < limits[field] ? len_bytes : limits[field];
+}
+
+size_t ms_audit_encode(const struct ms_audit_record *record,
+                       uint8_t dst[static MS_AUDIT_RECORD_BYTES_MAX])
+{
+    size_t at = LENGTH_BYTES;
+
+    for (enum ms_audit_field field = 0; field < MS_AUDIT_FIELD_COUNT; field++) {
+        const struct ms_audit_value *value = &record->values[field];
+        const size_t text_bytes = ms_audit_text_bytes(record, field);
+
+        if (!value->is_set) {
+            continue;
+        }
+        dst[at] = (uint8_t)field;
+        ms_le_put_u64(dst + at + 1, value->number);
+        at += FIELD_HEADER_BYTES;
+        if (text_bytes > 0) {
+            memcpy(dst + at, value->text, text_bytes);
+            at += text_bytes;
+        }
+    }
+    ms_le_put_u16(dst, (uint16_t)(at - LENGTH_BYTES));
+    return at;
+}
+
+int ms_audit_decode(const uint8_t *data, size_t len_bytes, struct ms_audit_record *out,
+                    size_t *used_bytes)
+{
+    size_t at = LENGTH_BYTES;
+    size_t end;
+
+    if (len_bytes < LENGTH_BYTES) {
+        return MS_EAGAIN;
+    }
+    end = LENGTH_BYTES + (size_t)ms_le_get_u16(data);
+    if (end > MS_AUDIT_RECORD_BYTES_MAX) {
+        return MS_ECORRUPT;
+    }
+    if (end > len_bytes) {
+        return MS_EAGAIN;
+    }
+    *out = (struct ms_audit_record){0};
+    for (enum ms_audit_field field = 0;
+         field < MS_AUDIT_FIELD_COUNT && at + FIELD_HEADER_BYTES <= end; field++) {
+        if (data[at] == field) {
+            out->values[field] = (struct ms_audit_value){.is_set = true,
+                                                         .number = ms_le_get_u64(data + at + 1),
+                                                         .text = data + at + FIELD_HEADER_BYTES};
+            at += FIELD_HEADER_BYTES + ms_audit_text_bytes(out, field);
+        }
+    }
+    if (at != end) {
+        return MS_ECORRUPT;
+    }
+    *used_bytes = end;
+    return MS_OK;
+}

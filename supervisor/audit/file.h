@@ -1,0 +1,38 @@
+/*
+ * Appends lines to the audit log's file, which can be a regular file, a FIFO or a device.
+ *
+ * These functions can block on a slow disk, so the event loop must not call them while the node is
+ * running. A FIFO blocks them only briefly.
+ */
+#ifndef METASTORE_SUPERVISOR_AUDIT_FILE_H
+#define METASTORE_SUPERVISOR_AUDIT_FILE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/err.h"
+
+struct audit_file {
+    int fd; /* -1 while no file is open */
+    bool is_regular;
+    bool ends_in_partial_line;
+};
+
+/*
+ * Opens or creates the file at `path`, and closes the previous file. On failure, returns MS_EIO and
+ * keeps the previous file.
+ */
+int audit_file_open(struct audit_file *file, const char *path, struct ms_err *err);
+
+/*
+ * Appends complete lines, and sets *done_bytes to the number of bytes written. Returns MS_EAGAIN if
+ * a FIFO stays full, in which case the caller passes the remaining bytes again. Returns MS_EIO if
+ * the remaining lines cannot be written.
+ */
+int audit_file_append(struct audit_file *file, const char *lines, size_t len_bytes,
+                      size_t *done_bytes, struct ms_err *err);
+
+/* Makes the lines in a regular file durable. Returns MS_EIO on failure. */
+int audit_file_sync(const struct audit_file *file, struct ms_err *err);
+
+#endif

@@ -1,0 +1,63 @@
+/*
+ * Warns about a client port that other machines can reach without authentication, or over which
+ * they would send passwords without TLS.
+ *
+ * Whether authentication is enabled is replicated state, which a node learns only by applying its
+ * Raft log. The warning about missing authentication therefore waits until the node has caught up.
+ */
+#include "common/clock.h"
+#include "common/log.h"
+#include "supervisor/supervisor_private.h"
+
+/* A node that has not caught up after this time serves its old state, so the warning is due. */
+#define CATCH_UP_MS 10000
+
+static uint64_t storaged_gauge(const struct supervisor *s, enum ms_metric metric)
+{
+    return ms_metrics_peek(s->metrics_page, MS_ROLE_STORAGED, 0, metric);
+}
+
+/* Returns true if MS_METRIC_AUTH_ENABLED reflects everything in this node's log. */
+static bool has_caught_up(struct supervisor *s)
+{
+    const struct worker *storaged = worker_table_by_role(&s->workers, MS_ROLE_STORAGED, 0);
+    const uint64_t applied = storaged_gauge(s, MS_METRIC_STORE_APPLIED);
+
+    if (storaged->generation == 0) {
+        return !s->datadir.was_used && s->config.join == 0; /* A new cluster has no users. */
+    }
+    return storaged->state == WORKER_RUNNING && applied > 0 &&
+           applied >= storaged_gauge(s, MS_METRIC_LOG_LAST_INDEX);
+}
+
+/* Sets a gauge, and logs the warning if the gauge changes from 0 to 1. */
+static void report(struct supervisor *s, enum ms_metric gauge, bool is_set, const char *warning)
+{
+    if (is_set && ms_metrics_get(s->metrics, gauge) == 0) {
+        ms_log_plain(MS_LOG_WARN, warning);
+    }
+    ms_metrics_set(s->metrics, gauge, is_set);
+}
+
+void exposure_check(struct supervisor *s)
+{
+    const struct ms_instant now = ms_clock_now();
+    const bool is_exposed = listener_set_is_exposed(&s->listeners.api);
+    const bool is_current = has_caught_up(s);
+    const bool has_logins = storaged_gauge(s, MS_METRIC_AUTH_ENABLED) != 0;
+
+    if (has_logins || s->auth_seen_at.ns == 0) {
+        s->auth_seen_at = now;
+    }
+    if (!has_logins && !is_current && ms_clock_elapsed_ms(s->auth_seen_at, now) < CATCH_UP_MS) {
+        return;
+    }
+    report(s, MS_METRIC_API_UNPROTECTED,
+           is_exposed && !has_logins && !certificates_authenticate(&s->api_certificates),
+           "the client API listens beyond loopback without authentication, so anyone who can "
+           "reach it can read and change all data; use TLS, and either enable authentication or "
+           "set --tls-client-ca");
+    report(s, MS_METRIC_API_CLEARTEXT, is_exposed && has_logins && s->config.tls_cert[0] == '\0',
+           "the client API listens beyond loopback without TLS, so passwords and tokens cross the "
+           "network in clear text; set --tls-cert and --tls-key");
+}
