@@ -77,7 +77,8 @@ class Database:
             json.dump({
                 "scope": "test", "name": name,
                 "restapi": {"listen": api, "connect_address": api},
-                "etcd3": {"hosts": [f"127.0.0.1:{port}" for port in store_ports],
+                # Without use_proxies, this version of Patroni lists the members before it logs in.
+                "etcd3": {"hosts": [f"127.0.0.1:{port}" for port in store_ports], "use_proxies": True,
                           "username": "patroni", "password": PASSWORD},
                 "watchdog": {"mode": "off"},
                 "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 8,
