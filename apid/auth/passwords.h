@@ -36,7 +36,8 @@
 #define PASSWORDS_DELAY_MIN_MS  125
 #define PASSWORDS_DELAY_MAX_MS  1000
 
-/* A queue of login attempts forgets its failed attempts once it has been empty for this long. */
+/* The count of failed logins for a user and address is reset after this time without a login
+ * attempt. */
 #define PASSWORDS_FORGET_MS 60000
 
 struct passwords;

@@ -394,9 +394,9 @@ struct raft_storage {
      * Returns a new reference to the entries in [first, end), limited to max_bytes but including at
      * least one entry. Returns MS_ECOMPACTED if `first` has been compacted.
      *
-     * Returns MS_EAGAIN if the entries are not in memory. The caller must then load them and call
-     * raft_entries_available(). If the callback returns MS_ENOMEM, the core retries later. The core
-     * treats any other error like MS_EAGAIN.
+     * Returns MS_EAGAIN if the entries are not in memory. The application must then load them and
+     * call raft_entries_available(). If the callback returns MS_ENOMEM, the core retries later. The
+     * core treats any other error like MS_EAGAIN.
      */
     int (*entries)(void *ctx, raft_index first, raft_index end, uint64_t max_bytes,
                    struct raft_slice *out);

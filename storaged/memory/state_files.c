@@ -18,7 +18,7 @@ int state_files_read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *er
 
     if (got < 0) {
         return ms_err_set(err, MS_EIO, errno,
-                          "cannot read a file while checking the memory directory");
+                          "cannot read a file in the directory given by --memory-dir");
     }
     dst[got] = '\0';
     return MS_OK;

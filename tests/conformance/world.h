@@ -119,8 +119,9 @@ struct world_recipient {
 #define WORLD_ANY_TYPE (-1)
 
 /*
- * Delivers or drops the in-flight messages of the given type for each recipient in turn. Returns
- * the number of messages.
+ * Delivers the in-flight messages of the given type to each recipient in turn. If a recipient has
+ * `drop` set, its messages are dropped instead. Returns the number of delivered and dropped
+ * messages.
  */
 size_t world_deliver(struct world *world, const struct world_recipient *recipients, size_t count,
                      int type);

@@ -194,9 +194,8 @@ static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_s
 }
 
 /*
- * Adds a member. Its ID is the highest existing ID plus one, which matches the new member's
- * position in --cluster. If two members are added concurrently, the leader rejects the second
- * addition.
+ * Adds a member. Unlike in etcd, IDs are sequential: the new member gets the highest existing ID
+ * plus one. If two members are added concurrently, the leader rejects the second addition.
  */
 static void add_member(struct rpc *rpc, const struct store_result *result)
 {
