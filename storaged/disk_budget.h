@@ -249,9 +249,9 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual RocksDB compaction is worthwhile. Such a compaction frees the space of
- * MVCC history that was already compacted. If the disk is full (is_full), any amount of that space
- * makes it worthwhile.
+ * Returns true if a manual RocksDB compaction is worthwhile. It frees the disk space that deleted
+ * revisions still occupy. If the disk is full (is_full), it is worthwhile even if it frees very
+ * little.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 

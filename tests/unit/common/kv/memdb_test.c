@@ -397,9 +397,8 @@ Test(memdb, long_keys_are_stored_in_branches)
     rev_bytes(7, 0, branch);
     put(&f, f.handles.index, part, 511, branch, sizeof(branch));
     /*
-     * Store the remaining 90 bytes of the long key in the `branches` database. The LMDB key of that
-     * record starts with the 8-byte id in `branch`, which links the record to the first part of the
-     * long key.
+     * Store the last 90 bytes of the long key as a second record. An 8-byte ID in front of those
+     * bytes links the second record to the first.
      */
     memcpy(part, branch, 8);
     memcpy(part + 8, key + 510, 90);
