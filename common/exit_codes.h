@@ -24,6 +24,8 @@ enum ms_exit {
     MS_EXIT_MEMORY = 73,
     /* storaged only: out of space; the supervisor keeps restarting it until space is available */
     MS_EXIT_NO_SPACE = 74,
+    /* a file that the worker needs was replaced, and only a new sandbox can grant access to it */
+    MS_EXIT_SANDBOX = 75,
 };
 
 #endif

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -72,42 +73,57 @@ static int check_sealed(int fd, size_t size_bytes, struct ms_err *err)
     return MS_OK;
 }
 
-static int protection(bool writable)
+/*
+ * Maps fd at `address`, or at any address if `address` is NULL. A read-only mapping is made from a
+ * read-only descriptor, because mprotect() could otherwise make the mapping writable.
+ */
+static int map_sealed(int fd, void *address, size_t size_bytes, bool writable, void **out,
+                      struct ms_err *err)
 {
-    return writable ? PROT_READ | PROT_WRITE : PROT_READ;
+    int read_only_fd = -1;
+    void *memory;
+    int rc = check_sealed(fd, size_bytes, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!writable) {
+        char path[32];
+
+        (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+        read_only_fd = open(path, O_RDONLY | O_CLOEXEC);
+        if (read_only_fd < 0) {
+            return ms_err_set(err, MS_EIO, errno, "cannot reopen shared memory %s read-only", path);
+        }
+    }
+    memory = mmap(address, size_bytes, writable ? PROT_READ | PROT_WRITE : PROT_READ,
+                  address == NULL ? MAP_SHARED : MAP_SHARED | MAP_FIXED,
+                  writable ? fd : read_only_fd, 0);
+    if (memory == MAP_FAILED) {
+        rc = ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory",
+                        size_bytes);
+    } else {
+        *out = memory;
+    }
+    ms_file_close(read_only_fd);
+    return rc;
 }
 
 int ms_shm_map(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err)
 {
-    void *memory;
-    int rc;
-
-    rc = check_sealed(fd, size_bytes, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
-    memory = mmap(NULL, size_bytes, protection(writable), MAP_SHARED, fd, 0);
-    if (memory == MAP_FAILED) {
-        return ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory",
-                          size_bytes);
-    }
-    *out = memory;
-    return MS_OK;
+    return map_sealed(fd, NULL, size_bytes, writable, out, err);
 }
 
-int ms_shm_map_aligned(int fd, size_t size_bytes, bool writable, void **out, struct ms_err *err)
+int ms_shm_map_parts(const struct ms_shm_part *parts, size_t count, size_t part_bytes, void **out,
+                     struct ms_err *err)
 {
+    const size_t size_bytes = count * part_bytes;
     uint8_t *reserved;
     uint8_t *aligned;
     size_t before_bytes;
-    int rc;
 
     assert((size_bytes & (size_bytes - 1)) == 0);
 
-    rc = check_sealed(fd, size_bytes, err);
-    if (rc != MS_OK) {
-        return rc;
-    }
     reserved = mmap(NULL, 2 * size_bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (reserved == MAP_FAILED) {
         return ms_err_set(err, status_of(errno), errno, "cannot reserve %zu bytes of address space",
@@ -115,12 +131,15 @@ int ms_shm_map_aligned(int fd, size_t size_bytes, bool writable, void **out, str
     }
     before_bytes = -(uintptr_t)reserved & (size_bytes - 1);
     aligned = reserved + before_bytes;
-    if (mmap(aligned, size_bytes, protection(writable), MAP_SHARED | MAP_FIXED, fd, 0) ==
-        MAP_FAILED) {
-        rc = ms_err_set(err, status_of(errno), errno, "cannot map %zu bytes of shared memory",
-                        size_bytes);
-        (void)munmap(reserved, 2 * size_bytes);
-        return rc;
+    for (size_t i = 0; i < count; i++) {
+        void *memory;
+        const int rc = map_sealed(parts[i].fd, aligned + i * part_bytes, part_bytes,
+                                  parts[i].writable, &memory, err);
+
+        if (rc != MS_OK) {
+            (void)munmap(reserved, 2 * size_bytes);
+            return rc;
+        }
     }
     if (before_bytes > 0) {
         (void)munmap(reserved, before_bytes);

@@ -13,6 +13,7 @@
 #include "common/ipc/control.h"
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
+#include "supervisor/worker/blocked_calls.h"
 
 /* Maximum number of messages read from one worker in one call to control_messages_receive(). */
 #define CONTROL_BATCH 64
@@ -32,6 +33,19 @@ static void on_hello(struct worker *worker, const void *payload)
     if (hello.protocol != MS_CONTROL_PROTOCOL || hello.role != (uint32_t)worker->role->role ||
         hello.pid != (uint64_t)worker->pid) {
         on_protocol_error(worker, "HELLO has the wrong protocol version, role or pid");
+    }
+}
+
+static void on_sandboxed(struct supervisor *s, struct worker *worker, int listener)
+{
+    struct ms_err err = {0};
+
+    if (worker->blocked_calls != NULL || worker->ready_at.ns != 0) {
+        (void)close(listener);
+        on_protocol_error(worker, "SANDBOXED must be sent only once, and before READY");
+    } else if (blocked_calls_create_take(&s->loop, worker, s->metrics_page, listener,
+                                         &worker->blocked_calls, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "blocked system calls will not be reported", &err);
     }
 }
 
@@ -191,6 +205,9 @@ static void on_message(struct supervisor *s, struct worker *worker,
     switch (message->type) {
     case MS_CONTROL_HELLO:
         on_hello(worker, message->payload);
+        break;
+    case MS_CONTROL_SANDBOXED:
+        on_sandboxed(s, worker, message->fds[0]);
         break;
     case MS_CONTROL_READY:
         on_ready(s, worker);

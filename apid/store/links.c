@@ -8,6 +8,7 @@
 
 #include "apid/store/private.h"
 #include "common/log.h"
+#include "common/sandbox/paths.h"
 
 /*
  * Maximum messages handled per link in one event loop iteration, so that client I/O is not starved.
@@ -26,6 +27,7 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
         reads_close_view(store);
     }
     if (view_open(&store->view, directory, opened->epoch, &err) != MS_OK) {
+        ms_sandbox_exit_if_outdated();
         ms_log_err(MS_LOG_ERROR, "cannot open the memory engine", &err);
         barrier_on_store_closed(&store->barrier);
         return;

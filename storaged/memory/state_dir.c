@@ -18,8 +18,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include <xxhash.h>
-
 #include "common/dir.h"
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
@@ -30,9 +28,6 @@
 #include "storaged/memory/shutdown_checkpoint.h"
 #include "storaged/memory/space.h"
 #include "storaged/memory/state_files.h"
-
-#define BOOT_ID_FILE  "/proc/sys/kernel/random/boot_id"
-#define BOOT_ID_BYTES 64
 
 /*
  * Maximum number of attempts to lock the state directory. An attempt is repeated if another process
@@ -63,6 +58,8 @@ struct memory_state_dir {
      * memory.
      */
     char fallback_path[STATE_DIR_PATH_BYTES];
+    /* Path of the owner file in fallback_path. It exists once the state has moved there. */
+    char fallback_owner[STATE_DIR_PATH_BYTES];
     /*
      * True if the previous storaged process crashed. The shutdown checkpoint is then not trusted,
      * because its contents may have caused the crash.
@@ -70,43 +67,6 @@ struct memory_state_dir {
     bool checkpoint_is_suspect;
     uint64_t data_id;
 };
-
-/* ---- helpers ------------------------------------------------------------------------------- */
-
-static int read_boot_id(const char *path, char dst[BOOT_ID_BYTES], struct ms_err *err)
-{
-    int fd = open(path == NULL ? BOOT_ID_FILE : path, O_RDONLY | O_CLOEXEC);
-    int rc;
-
-    if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot open %s", path == NULL ? BOOT_ID_FILE : path);
-    }
-    rc = state_files_read_text(fd, dst, BOOT_ID_BYTES, err);
-    dst[strcspn(dst, "\n")] = '\0';
-    (void)close(fd);
-    return rc;
-}
-
-/*
- * Formats the text that the state directory's owner file should contain for this node and the
- * current boot of the machine.
- */
-static int owner_text(const struct memory_state_dir_options *options, char *dst, struct ms_err *err)
-{
-    char boot_id[BOOT_ID_BYTES];
-    int rc = read_boot_id(options->boot_id_file, boot_id, err);
-    int length;
-
-    if (rc != MS_OK) {
-        return rc;
-    }
-    length = snprintf(dst, OWNER_BYTES_MAX, "format=1\nboot_id=%s" NODE_DIR_LINE "%s\n", boot_id,
-                      options->node_dir);
-    if (length < 0 || length >= OWNER_BYTES_MAX) {
-        return ms_err_set(err, MS_EINVAL, 0, "path of the data directory is too long");
-    }
-    return MS_OK;
-}
 
 /* ---- epochs -------------------------------------------------------------------------------- */
 
@@ -147,7 +107,7 @@ static int open_and_lock(struct memory_state_dir *dir, struct ms_err *err)
         if (mkdirat(dir->parent_fd, dir->name, 0700) != 0 && errno != EEXIST) {
             return DISK_IO_ERROR(err, "cannot create directory %s", dir->base.directory);
         }
-        rc = state_files_open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
+        rc = ms_memdb_dirs_open_private(dir->parent_fd, dir->name, &dir->base.dir_fd, err);
         if (rc == MS_OK) {
             rc = state_files_lock_owner(dir->base.dir_fd, O_CREAT, &dir->owner_fd, err);
         }
@@ -262,7 +222,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     struct ms_err local_err = {0};
     uint64_t occupied;
     uint64_t available;
-    int rc = owner_text(options, expected, err);
+    int rc = state_files_owner_text(options, expected, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -277,7 +237,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         (int)sizeof(dir->base.directory)) {
         return ms_err_set(err, MS_EINVAL, 0, "path of the memory directory is too long");
     }
-    dir->parent_fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    dir->parent_fd = open(parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (dir->parent_fd < 0) {
         if (options->dir_is_default) {
             *unusable_reason = "the memory directory does not exist";
@@ -312,7 +272,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     } else if (available <
                (options->limit_bytes != 0 ? options->limit_bytes : MEMORY_STATE_DIR_BYTES_MIN)) {
         *unusable_reason = not_enough_space;
-        (void)state_files_remove(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
+        (void)state_files_clear(dir->base.dir_fd, NULL);
         return ms_err_set(err, MS_ENOSPC, 0,
                           "not enough space in %s: only %" PRIu64 " bytes are available", parent,
                           available);
@@ -341,7 +301,7 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
         return "the memory limit of the cgroup is too low";
     }
     if (options->exceeds_memory ||
-        (options->previous_end != MS_END_NONE && access(dir->fallback_path, F_OK) == 0)) {
+        (options->previous_end != MS_END_NONE && access(dir->fallback_owner, F_OK) == 0)) {
         return "the state needed more space than the memory directory or the cgroup allows";
     }
     return NULL;
@@ -360,7 +320,7 @@ static int settle_in_memory(struct memory_state_dir *dir,
 
     *unusable_reason = reason_to_leave_memory(dir, options);
     if (*unusable_reason != NULL) {
-        (void)state_files_remove(dir->parent_fd, dir->base.dir_fd, dir->name, NULL);
+        (void)state_files_clear(dir->base.dir_fd, NULL);
         return MS_ENOSPC;
     }
     dir->quota.max_bytes = options->files_bytes_max;
@@ -368,8 +328,8 @@ static int settle_in_memory(struct memory_state_dir *dir,
      * The key-value state is now kept in shared memory. Remove any copy that a killed node left in
      * the data directory.
      */
-    if (state_files_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
-        (void)state_files_remove(AT_FDCWD, left_fd, dir->fallback_path, NULL);
+    if (ms_memdb_dirs_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
+        (void)state_files_clear(left_fd, NULL);
         (void)close(left_fd);
     }
     return MS_OK;
@@ -379,12 +339,22 @@ static int open_engine(const struct state_dir *base, const char *path, bool crea
                        struct engine **out, struct ms_err *err)
 {
     struct memory_state_dir *dir = (struct memory_state_dir *)base;
-    int rc = (create ? memory_engine_create : memory_engine_open)(path, dir->limit_bytes, out, err);
+    struct engine *engine = NULL;
+    int rc =
+        (create ? memory_engine_create : memory_engine_open)(path, dir->limit_bytes, &engine, err);
 
-    if (rc == MS_OK && dir->quota.max_bytes != 0) {
-        memory_engine_set_quota(*out, &dir->quota);
+    if (rc == MS_OK) {
+        rc = state_files_share_lock(base->dir_fd, strrchr(path, '/') + 1, err);
     }
-    return rc;
+    if (rc != MS_OK) {
+        engine_close(engine);
+        return rc;
+    }
+    if (dir->quota.max_bytes != 0) {
+        memory_engine_set_quota(engine, &dir->quota);
+    }
+    *out = engine;
+    return MS_OK;
 }
 
 static void close_state_dir(struct memory_state_dir *dir)
@@ -402,7 +372,7 @@ static void memory_state_dir_close(struct state_dir *base, bool stopped)
          * Ignore a failure to remove the state files. The next startup checks whether any remaining
          * files can be reused.
          */
-        (void)state_files_remove(dir->parent_fd, base->dir_fd, dir->name, NULL);
+        (void)state_files_clear(base->dir_fd, NULL);
     }
     close_state_dir(dir);
 }
@@ -503,7 +473,6 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
                           struct ms_err *err)
 {
     struct memory_state_dir *dir = calloc(1, sizeof(*dir));
-    uint64_t hash = XXH3_64bits(options->node_dir, strlen(options->node_dir));
     const char *unusable_reason = NULL;
     int rc;
 
@@ -518,12 +487,12 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
     (void)snprintf(dir->node_dir, sizeof(dir->node_dir), "%s", options->node_dir);
     (void)snprintf(dir->fallback_path, sizeof(dir->fallback_path), "%s/" NODE_DIR_MEMORY,
                    options->node_dir);
+    (void)snprintf(dir->fallback_owner, sizeof(dir->fallback_owner),
+                   "%s/" NODE_DIR_MEMORY "/" OWNER_FILE, options->node_dir);
     dir->base.dir_fd = dir->parent_fd = dir->owner_fd = dir->marker_fd = -1;
-    (void)snprintf(dir->name, sizeof(dir->name), "metastore-%u-%016" PRIx64, (unsigned)geteuid(),
-                   hash);
+    ms_memdb_dirs_name(options->node_dir, dir->name);
     rc = open_in(dir, options, options->memory_dir, &unusable_reason, err);
     if (rc == MS_OK) {
-        state_files_remove_leftovers(dir->parent_fd, dir->name);
         rc = settle_in_memory(dir, options, &unusable_reason);
     }
     if (rc != MS_OK && unusable_reason != NULL) {
@@ -543,6 +512,14 @@ int memory_state_dir_open(const struct memory_state_dir_options *options, struct
     }
     *out = &dir->base;
     return MS_OK;
+}
+
+void memory_state_dir_remove_leftovers(const char *memory_dir, const char *node_dir)
+{
+    char name[NAME_BYTES];
+
+    ms_memdb_dirs_name(node_dir, name);
+    state_files_remove_leftovers(memory_dir, name);
 }
 
 const char *memory_state_dir_invalid_reason(const struct state_dir *dir)
@@ -568,6 +545,7 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
     uint64_t needed = wanted > dir->limit_bytes ? wanted : dir->limit_bytes;
     struct engine_stats stats;
     struct statvfs fs;
+    int owner_fd;
 
     if (dir->fallback_reason != NULL || wanted > memory_space_map_bytes(dir->limit_bytes)) {
         return ms_err_set(err, MS_ENOSPC, 0, "the file in %s cannot grow to %" PRIu64 " bytes",
@@ -588,6 +566,11 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
     if (mkdir(dir->fallback_path, 0700) != 0 && errno != EEXIST) {
         return DISK_IO_ERROR(err, "cannot create directory %s", dir->fallback_path);
     }
+    owner_fd = open(dir->fallback_owner, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (owner_fd < 0) {
+        return DISK_IO_ERROR(err, "cannot create %s", dir->fallback_owner);
+    }
+    (void)close(owner_fd);
     return MS_OK;
 }
 

@@ -6,6 +6,7 @@
  *       owner                        Text: format, boot id, data directory. Locked while in use.
  *       poisoned                     Crash marker. Empty, unless storaged crashed.
  *       epoch-N/                     One LMDB environment. Each rebuild creates a new epoch.
+ *       locks/epoch-N                The environment's lock file. See common/kv/memdb_dirs.h.
  */
 #ifndef METASTORE_STORAGED_MEMORY_STATE_DIR_H
 #define METASTORE_STORAGED_MEMORY_STATE_DIR_H
@@ -47,12 +48,14 @@ struct memory_state_dir_options {
     const char *boot_id_file; /* File that contains the boot id. NULL selects the kernel's file. */
 };
 
+#define MEMORY_STATE_DIR_BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
+
 /* Minimum free space that a file system must have to hold the memory engine's file. */
 #define MEMORY_STATE_DIR_BYTES_MIN (UINT64_C(64) << 20)
 
 /*
  * Opens or creates the state directory and locks it. Checks whether the state left by the previous
- * storaged can be reused, and removes directories left by nodes that no longer exist.
+ * storaged can be reused.
  *
  * The state directory is normally in memory_dir. The data directory is used instead if memory_dir
  * has too little space, is not writable, or contains another user's directory of the same name.
@@ -64,6 +67,12 @@ struct memory_state_dir_options {
  */
 int memory_state_dir_open(const struct memory_state_dir_options *options, struct state_dir **out,
                           struct ms_err *err);
+
+/*
+ * Removes the state directories in memory_dir whose nodes no longer exist. node_dir is this node's
+ * data directory. storaged calls this function before it enters its sandbox.
+ */
+void memory_state_dir_remove_leftovers(const char *memory_dir, const char *node_dir);
 
 /* ---- accessors for a directory opened by memory_state_dir_open() --------------------------- */
 

@@ -7,19 +7,25 @@
 #include <stddef.h>
 
 #include "common/err.h"
+#include "common/kv/memdb_dirs.h"
+#include "storaged/memory/state_dir.h"
 
 #define OWNER_FILE      "owner"
 #define MARKER_FILE     "poisoned"
 #define NODE_DIR_LINE   "\nnode_dir="
-#define NAME_BYTES      64
+#define NAME_BYTES      MS_MEMDB_DIR_NAME_BYTES
 #define PATH_BYTES      4096
 #define OWNER_BYTES_MAX (PATH_BYTES + 256)
 
 /* Reads the start of a file into dst as a string. Returns MS_EIO on failure. */
 int state_files_read_text(int fd, char *dst, size_t dst_bytes, struct ms_err *err);
 
-/* Opens a directory and verifies that only the current user can access it. */
-int state_files_open_private(int base_fd, const char *name, int *out, struct ms_err *err);
+/*
+ * Formats the text that the state directory's owner file should contain for this node and the
+ * current boot of the machine.
+ */
+int state_files_owner_text(const struct memory_state_dir_options *options, char *dst,
+                           struct ms_err *err);
 
 /*
  * Opens and locks the owner file. Returns MS_EBUSY if another process holds the lock, and MS_EAGAIN
@@ -28,10 +34,17 @@ int state_files_open_private(int base_fd, const char *name, int *out, struct ms_
 int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err);
 
 /*
- * Removes a state directory and its contents. The directory is the entry `name` in the parent
- * directory base_fd. dir_fd is an open descriptor of the directory to remove.
+ * Moves the lock file of an open LMDB environment to the directory in which apid may write, and
+ * leaves a symbolic link in its place. epoch_name is the environment's directory within the state
+ * directory dir_fd. Does nothing if the file was already moved.
  */
-int state_files_remove(int base_fd, int dir_fd, const char *name, struct ms_err *err);
+int state_files_share_lock(int dir_fd, const char *epoch_name, struct ms_err *err);
+
+/*
+ * Removes the contents of a state directory. The directory and its subdirectory for lock files
+ * remain, because the sandboxes of the workers refer to them.
+ */
+int state_files_clear(int dir_fd, struct ms_err *err);
 
 /*
  * Removes the current user's abandoned state directories. A state directory is abandoned if its
@@ -39,6 +52,6 @@ int state_files_remove(int base_fd, int dir_fd, const char *name, struct ms_err 
  * owner file is skipped, because another process may still be creating it. Errors are ignored,
  * because a leftover directory only wastes space.
  */
-void state_files_remove_leftovers(int parent_fd, const char *own_name);
+void state_files_remove_leftovers(const char *parent, const char *own_name);
 
 #endif

@@ -19,6 +19,7 @@
 #include "common/decimal.h"
 #include "common/file.h"
 #include "common/identity_file.h"
+#include "common/kv/memdb_dirs.h"
 #include "common/version.h"
 #include "supervisor/worker/process.h"
 
@@ -556,6 +557,14 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     }
     (void)flock(datadir->dir_fd, LOCK_UN);
     return rc;
+}
+
+void datadir_remove_memory_dirs(const struct ms_config *config)
+{
+    struct ms_memdb_dirs dirs;
+
+    ms_memdb_dirs_init(&dirs, config->memory_dir, config->node_dir);
+    ms_memdb_dirs_remove(&dirs);
 }
 
 void datadir_close(struct datadir *datadir)

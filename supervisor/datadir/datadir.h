@@ -93,6 +93,9 @@ int datadir_sync(const char *path, struct ms_err *err);
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err);
 
+/* Removes the memory engine's directories if they are empty. All workers must have exited. */
+void datadir_remove_memory_dirs(const struct ms_config *config);
+
 /* Closes the directory and the lock file. The lock is released once all workers have exited too. */
 void datadir_close(struct datadir *datadir);
 

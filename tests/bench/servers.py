@@ -25,8 +25,14 @@ def free_port():
 
 
 def pss_mb_of(pid):
-    with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as f:
-        return int(re.search(r"^Pss:\s+(\d+) kB", f.read(), re.M).group(1)) / 1024
+    """Returns the PSS. Only root can read that of a sandboxed process, so others get the RSS."""
+    try:
+        with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as f:
+            text = f.read()
+    except PermissionError:
+        with open(f"/proc/{pid}/status", encoding="ascii") as f:
+            text = f.read()
+    return int(re.search(r"^(?:Pss|VmRSS):\s+(\d+) kB", text, re.M).group(1)) / 1024
 
 
 @contextlib.contextmanager

@@ -30,10 +30,8 @@ static int print_metrics(void)
     struct ms_metrics_page *page;
     struct ms_err err = {0};
     size_t len_bytes;
-    int fd;
 
-    if (ms_metrics_page_create(&fd, &err) != MS_OK ||
-        ms_metrics_page_map(fd, &page, &err) != MS_OK) {
+    if (ms_metrics_page_create(NULL, &page, &err) != MS_OK) {
         (void)fprintf(stderr, "tables: %s\n", err.text);
         return 1;
     }
@@ -46,6 +44,7 @@ static int print_metrics(void)
     for (enum ms_route route = 0; route < MS_ROUTE_COUNT; route++) {
         ms_metrics_count_request(ms_metrics_slot(page, MS_ROLE_APID, 0), route, 200);
     }
+    ms_metrics_count_blocked_call(page, MS_ROLE_APID, 0);
     len_bytes = ms_metrics_render(page, text, sizeof(text));
     ms_metrics_page_unmap(page);
     return len_bytes >= sizeof(text) || fputs(text, stdout) == EOF;

@@ -35,11 +35,7 @@ static int make_pages(struct fake_raftd *raftd, struct ms_err *err)
         (void)close(fd);
     }
     if (rc == MS_OK) {
-        rc = ms_metrics_page_create(&fd, err);
-    }
-    if (rc == MS_OK) {
-        rc = ms_metrics_page_map(fd, &raftd->metrics, err);
-        (void)close(fd);
+        rc = ms_metrics_page_create(NULL, &raftd->metrics, err);
     }
     return rc;
 }

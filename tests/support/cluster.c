@@ -91,6 +91,11 @@ void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_c
 
 void cluster_fini(struct cluster *cluster, bool passed)
 {
+    for (size_t i = 0; passed && i < cluster->node_count; i++) {
+        if (cluster->nodes[i].prepared) {
+            node_check_sandbox(&cluster->nodes[i].node);
+        }
+    }
     for (size_t i = 0; i < cluster->node_count; i++) {
         struct cluster_node *member = &cluster->nodes[i];
 

@@ -390,11 +390,26 @@ void node_power_cut(struct node *node)
     node_clear_memory_dir(node);
 }
 
+void node_check_sandbox(const struct node *node)
+{
+    char *log;
+    const char *line;
+
+    if (node->expects_blocked_calls || !files_exist(node->log_path)) {
+        return;
+    }
+    log = node_log(node);
+    line = strstr(log, "sandbox blocked a system call");
+    check_that(line == NULL, "%.*s; see common/sandbox/syscalls.c", (int)strcspn(line, "\n"), line);
+    free(log);
+}
+
 void node_finish(struct node *node)
 {
     if (node->pid != 0) {
         node_stop(node);
     }
+    node_check_sandbox(node);
     node->passed = true;
 }
 

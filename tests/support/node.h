@@ -42,6 +42,8 @@ struct node {
     int reaper_fd;
     pid_t reaper;
     bool passed;
+    /* Unless this is set, a test fails if the node's sandbox has blocked a system call. */
+    bool expects_blocked_calls;
 };
 
 struct node_launch {
@@ -96,6 +98,9 @@ void node_kill_all(struct node *node);
 void node_power_cut(struct node *node);
 /* Deletes the contents of a stopped node's --memory-dir. */
 void node_clear_memory_dir(const struct node *node);
+
+/* Fails the test if the node has logged a blocked system call that the test does not expect. */
+void node_check_sandbox(const struct node *node);
 
 /* Marks the test as passed, and stops the node if it is still running. */
 void node_finish(struct node *node);

@@ -178,6 +178,8 @@ Test(notify, unit_files_pass_systemd_analyze)
     char out[4096];
     const char *const verify[] = {"systemd-analyze", "verify",    "--man=no",
                                   service,           socket_unit, NULL};
+    const char *const rate[] = {"systemd-analyze", "security", "--offline=true",
+                                "--threshold=15",  service,    NULL};
 
     if (node_command(probe, out, sizeof(out)) != 0 || !files_exist("deploy")) {
         cr_skip("needs systemd-analyze, and the source tree as working directory");
@@ -186,6 +188,7 @@ Test(notify, unit_files_pass_systemd_analyze)
     install_unit("metastore.socket", socket_unit, sizeof(socket_unit));
     cr_assert_eq(node_command(verify, out, sizeof(out)), 0, "%s", out);
     cr_assert_str_eq(out, "", "%s", out);
+    cr_assert_eq(node_command(rate, out, sizeof(out)), 0, "the exposure exceeds 1.5: %s", out);
     node_finish(&node);
 }
 

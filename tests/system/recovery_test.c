@@ -195,6 +195,20 @@ static void in_memory_dir(const char *line)
 }
 
 /*
+ * Waits for a response to a write and to a read, which an apid can give only after it has opened
+ * the rebuilt engine. If the engine's directory is new, apid must restart first.
+ */
+static void wait_until_readable(void)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    while (http_put(client, "/after", "", &response) != 204 ||
+           http_get(client, "/after", &response) != 200) {
+        cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), NODE_DEADLINE_MS);
+    }
+}
+
+/*
  * Removes files from --memory-dir and checks that the node keeps its data and that a restarted apid
  * can read it. This must work no matter which files are removed or which process notices first.
  * Such removals do happen: systemd-logind removes a user's files from /dev/shm at logout.
@@ -208,6 +222,7 @@ static void expect_rebuild(const char *removal, const char *victim)
         (void)admin_kill_worker(&node, victim, SIGKILL);
     }
     cr_assert(node_wait_gone(storaged, NODE_DEADLINE_MS), "%s is not noticed", removal);
+    wait_until_readable();
     (void)admin_kill_worker(&node, "apid", SIGKILL);
     reconnect();
     assert_numbers(0, 20);

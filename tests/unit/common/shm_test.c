@@ -21,7 +21,9 @@ Test(shm, both_mappings_show_the_same_bytes)
 
     cr_assert_eq(ms_shm_create("test", SIZE_BYTES, "head", 4, &fd, &err), MS_OK, "%s", err.text);
     cr_assert_eq(ms_shm_map(fd, SIZE_BYTES, true, &first, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(ms_shm_map_aligned(fd, SIZE_BYTES, false, &second, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(ms_shm_map_parts(&(struct ms_shm_part){.fd = fd}, 1, SIZE_BYTES, &second, &err),
+                 MS_OK, "%s", err.text);
+    cr_assert_neq(mprotect(second, SIZE_BYTES, PROT_READ | PROT_WRITE), 0);
     cr_assert_arr_eq(first, "head", 4);
     ((uint8_t *)first)[SIZE_BYTES - 1] = 7;
     cr_assert_eq(((uint8_t *)second)[SIZE_BYTES - 1], 7);
@@ -54,7 +56,9 @@ Test(shm, unsealed_or_differently_sized_memory_is_corrupt)
 
     cr_assert_eq(ms_shm_create("test", SIZE_BYTES, NULL, 0, &fd, NULL), MS_OK);
     cr_assert_eq(ms_shm_map(fd, SIZE_BYTES * 2, true, &memory, NULL), MS_ECORRUPT);
-    cr_assert_eq(ms_shm_map_aligned(fd, SIZE_BYTES / 2, true, &memory, NULL), MS_ECORRUPT);
+    cr_assert_eq(
+        ms_shm_map_parts(&(struct ms_shm_part){.fd = fd}, 1, SIZE_BYTES / 2, &memory, NULL),
+        MS_ECORRUPT);
     cr_assert_null(memory, "*out must be unchanged on error");
     (void)close(fd);
 }

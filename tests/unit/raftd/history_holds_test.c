@@ -22,11 +22,7 @@ static void start_raftd(void)
 
 static void begin(void)
 {
-    int fd = -1;
-
-    cr_assert_eq(ms_metrics_page_create(&fd, NULL), MS_OK);
-    cr_assert_eq(ms_metrics_page_map(fd, &page, NULL), MS_OK);
-    (void)close(fd);
+    cr_assert_eq(ms_metrics_page_create(NULL, &page, NULL), MS_OK);
     start_raftd();
 }
 

@@ -11,11 +11,8 @@
 static struct ms_metrics *map_metrics(void)
 {
     struct ms_metrics_page *metrics_page = NULL;
-    int fd = -1;
 
-    cr_assert_eq(ms_metrics_page_create(&fd, NULL), MS_OK);
-    cr_assert_eq(ms_metrics_page_map(fd, &metrics_page, NULL), MS_OK);
-    (void)close(fd);
+    cr_assert_eq(ms_metrics_page_create(NULL, &metrics_page, NULL), MS_OK);
     return ms_metrics_slot(metrics_page, MS_ROLE_RAFTD, 0);
 }
 

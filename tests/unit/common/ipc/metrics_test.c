@@ -15,7 +15,7 @@ enum {
 };
 
 struct metrics_fixture {
-    int fd;
+    int fds[MS_ROLE_COUNT];
     struct ms_metrics_page *page;
     char *text;
 };
@@ -24,8 +24,7 @@ static void metrics_fixture_init(struct metrics_fixture *f)
 {
     struct ms_err err;
 
-    cr_assert_eq(ms_metrics_page_create(&f->fd, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(ms_metrics_page_map(f->fd, &f->page, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(ms_metrics_page_create(f->fds, &f->page, &err), MS_OK, "%s", err.text);
     f->text = calloc(1, TEXT_BYTES);
     cr_assert_not_null(f->text);
 }
@@ -34,7 +33,7 @@ static void metrics_fixture_fini(struct metrics_fixture *f)
 {
     free(f->text);
     ms_metrics_page_unmap(f->page);
-    (void)close(f->fd);
+    ms_metrics_page_close(f->fds);
 }
 
 static const char *render(struct metrics_fixture *f)
@@ -95,7 +94,7 @@ Test(metrics, values_outlive_the_mapping_that_wrote_them)
     ms_metrics_set(slot, MS_METRIC_RAFT_TERM, 7);
     ms_metrics_add(slot, MS_METRIC_RAFT_PROPOSALS, 3);
     ms_metrics_add(slot, MS_METRIC_RAFT_PROPOSALS, 4);
-    cr_assert_eq(ms_metrics_page_map(f.fd, &other, NULL), MS_OK);
+    cr_assert_eq(ms_metrics_page_map(f.fds, MS_ROLE_APID, &other, NULL), MS_OK);
     slot = ms_metrics_slot(other, MS_ROLE_RAFTD, 0);
     cr_assert_eq(ms_metrics_get(slot, MS_METRIC_RAFT_TERM), 7);
     cr_assert_eq(ms_metrics_get(slot, MS_METRIC_RAFT_PROPOSALS), 7);

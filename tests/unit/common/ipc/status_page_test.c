@@ -79,6 +79,24 @@ Test(status_page, a_write_is_read_with_and_without_members)
     page_fixture_fini(&f);
 }
 
+Test(status_page, a_reader_does_not_trust_the_member_list)
+{
+    struct page_fixture f;
+    struct ms_raft_status status;
+
+    page_fixture_init(&f);
+    memset(&status, 'x', sizeof(status));
+    ms_status_page_write(f.writer, &status, true);
+    cr_assert_eq(ms_status_page_read(f.reader, true, &status), MS_OK);
+    cr_assert_eq(status.member_count, MS_STATUS_MEMBERS_MAX);
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        cr_assert_lt(strnlen(status.members[i].peer_url, MS_PEER_URL_BYTES), MS_PEER_URL_BYTES);
+        cr_assert_lt(strnlen(status.members[i].client_urls, MS_CLIENT_URLS_BYTES),
+                     MS_CLIENT_URLS_BYTES);
+    }
+    page_fixture_fini(&f);
+}
+
 Test(status_page, commit_update_keeps_the_members)
 {
     struct page_fixture f;

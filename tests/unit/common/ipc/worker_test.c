@@ -277,14 +277,17 @@ static void send_welcome(struct worker_fixture *f)
 static void send_pages(struct worker_fixture *f)
 {
     const struct ms_control_empty nothing = {0};
+    struct ms_metrics_page *metrics_page;
+    int metrics[MS_ROLE_COUNT];
     int fd;
 
     cr_assert_eq(ms_status_page_create(&fd, NULL), MS_OK);
     send_message(f, MS_CONTROL_STATUS_PAGE, &nothing, &fd);
     (void)close(fd);
-    cr_assert_eq(ms_metrics_page_create(&fd, NULL), MS_OK);
-    send_message(f, MS_CONTROL_METRICS_PAGE, &nothing, &fd);
-    (void)close(fd);
+    cr_assert_eq(ms_metrics_page_create(metrics, &metrics_page, NULL), MS_OK);
+    send_message(f, MS_CONTROL_METRICS_PAGE, &nothing, metrics);
+    ms_metrics_page_close(metrics);
+    ms_metrics_page_unmap(metrics_page);
 }
 
 static void send_link(struct worker_fixture *f)

@@ -82,18 +82,35 @@ static void expect_not_reusable(struct fixture *fixture, const char *expected_te
     state_dir_close(dir, false);
 }
 
-static size_t entries_of(const char *path)
+static size_t lines_of(const char *listing)
 {
-    char command[400];
+    char command[500];
     char line[32] = "";
     FILE *pipe;
 
-    (void)snprintf(command, sizeof(command), "ls -A %s | wc -l", path);
+    (void)snprintf(command, sizeof(command), "%s | wc -l", listing);
     pipe = popen(command, "r");
     cr_assert_not_null(pipe);
     cr_assert_not_null(fgets(line, sizeof(line), pipe));
     (void)pclose(pipe);
     return strtoul(line, NULL, 10);
+}
+
+static size_t entries_of(const char *path)
+{
+    char command[400];
+
+    (void)snprintf(command, sizeof(command), "ls -A %s", path);
+    return lines_of(command);
+}
+
+/* Returns the number of files and epochs in the state directories within `path`. */
+static size_t state_files_in(const char *path)
+{
+    char command[400];
+
+    (void)snprintf(command, sizeof(command), "find %s -mindepth 2 ! -name locks", path);
+    return lines_of(command);
 }
 
 Test(memory_state_dir, state_of_a_healthy_writer_is_reused)
@@ -119,7 +136,7 @@ Test(memory_state_dir, state_of_a_healthy_writer_is_reused)
     engine_close(engine);
     cr_assert_gt(state_dir_epoch(dir), epoch);
     state_dir_close(dir, true);
-    cr_assert_eq(entries_of(fixture.memory), 0);
+    cr_assert_eq(state_files_in(fixture.memory), 0);
     fixture_fini(&fixture);
 }
 
@@ -201,6 +218,7 @@ Test(memory_state_dir, directories_of_deleted_nodes_are_removed)
     fixture.options.node_dir = fixture.node;
     cr_assert_eq(entries_of(fixture.memory), 2);
     dir = open_fixture(&fixture);
+    memory_state_dir_remove_leftovers(fixture.memory, fixture.node);
     cr_assert_eq(entries_of(fixture.memory), 2,
                  "only this node's and the running node's directories must remain");
     state_dir_close(running, false);
@@ -249,6 +267,7 @@ Test(memory_state_dir, falls_back_to_the_data_directory)
     (void)snprintf(path, sizeof(path), "%s", state_dir_path(dir));
     *strrchr(path, '/') = '\0';
     state_dir_close(dir, true);
+    fixture_remove_dir(path);
     cr_assert_eq(symlink(fixture.root, path), 0);
     dir = open_fixture(&fixture);
     cr_assert_not_null(memory_state_dir_fallback_reason(dir));
@@ -283,7 +302,7 @@ Test(memory_state_dir, a_move_to_the_data_directory_lasts_until_the_node_restart
     fixture.options.previous_end = MS_END_KILLED;
     dir = open_fixture(&fixture);
     cr_assert_not_null(memory_state_dir_fallback_reason(dir));
-    cr_assert_eq(entries_of(fixture.memory), 0);
+    cr_assert_eq(state_files_in(fixture.memory), 0);
     MUST(state_dir_reset(dir, &engine, err));
     cr_assert_eq(memory_state_dir_prepare_move(dir, engine, NULL), MS_ENOSPC);
     engine_close(engine);
@@ -292,7 +311,7 @@ Test(memory_state_dir, a_move_to_the_data_directory_lasts_until_the_node_restart
     fixture.options.previous_end = MS_END_NONE;
     dir = open_fixture(&fixture);
     cr_assert_null(memory_state_dir_fallback_reason(dir));
-    cr_assert_eq(entries_of(fixture.node), 0);
+    cr_assert_eq(state_files_in(fixture.node), 0);
     state_dir_close(dir, true);
     fixture_fini(&fixture);
 }
@@ -305,7 +324,7 @@ static void expect_fallback(struct fixture *fixture, const char *expected_text)
     cr_assert_not_null(reason);
     cr_assert_not_null(strstr(reason, expected_text), "%s", reason);
     state_dir_close(dir, true);
-    cr_assert_eq(entries_of(fixture->node), 0);
+    cr_assert_eq(state_files_in(fixture->node), 0);
 }
 
 /* A container might have no /dev/shm, or a read-only one. */
@@ -334,7 +353,8 @@ Test(memory_state_dir, falls_back_if_the_default_directory_is_missing_or_read_on
         }
         expect_fallback(&fixture, "not writable");
         cr_assert_eq(geteuid() != 0 ? chmod(fixture.memory, 0700) : umount(fixture.memory), 0);
-        state_dir_close(open_fixture(&fixture), true);
+        fixture_remove_dir(fixture.memory);
+        cr_assert_eq(mkdir(fixture.memory, 0700), 0);
     }
     fixture_fini(&fixture);
 }
@@ -354,7 +374,7 @@ static void expect_kept(struct fixture *fixture, bool kept, bool from_copy)
     cr_assert_eq(dir->from_checkpoint, from_copy);
     engine_close(engine);
     state_dir_close(dir, true);
-    cr_assert_eq(entries_of(fixture->memory), 0);
+    cr_assert_eq(state_files_in(fixture->memory), 0);
 }
 
 Test(memory_state_dir, a_graceful_shutdown_writes_a_checkpoint)
@@ -421,7 +441,7 @@ Test(memory_state_dir, insufficient_space_returns_enospc)
     fixture_init(&fixture);
     fixture.options.limit_bytes = UINT64_MAX / 2;
     cr_assert_eq(memory_state_dir_open(&fixture.options, &dir, NULL), MS_ENOSPC);
-    cr_assert_eq(entries_of(fixture.memory), 0);
+    cr_assert_eq(state_files_in(fixture.memory), 0);
     fixture.options.limit_bytes = 0;
     dir = open_fixture(&fixture);
     cr_assert_gt(memory_state_dir_limit_bytes(dir), 0);

@@ -1,0 +1,32 @@
+/*
+ * The sandbox of a worker process. It limits what an attacker can do after taking over the worker.
+ *
+ * A sandboxed process has no capabilities and cannot gain privileges. It writes no core dump, and
+ * only a privileged process can inspect it. Landlock limits its files (paths.h), and a seccomp
+ * filter limits its system calls (syscalls.h). SECURITY.md describes the resulting guarantees.
+ *
+ * A build with sanitizers only drops its privileges, because the sanitizers need ptrace, /proc and
+ * files for their reports.
+ */
+#ifndef METASTORE_COMMON_SANDBOX_SANDBOX_H
+#define METASTORE_COMMON_SANDBOX_SANDBOX_H
+
+#include "common/err.h"
+#include "common/roles.h"
+
+/*
+ * Confines the calling process for the rest of its life. The process must have only one thread, and
+ * must have listed its files with ms_sandbox_allow().
+ *
+ * Sets *out_listener as ms_syscalls_restrict() does. A kernel without Landlock is not an error.
+ * After MS_EIO the process is only partly confined, and must exit.
+ */
+int ms_sandbox_enter(enum ms_role role, int *out_listener, struct ms_err *err);
+
+/*
+ * Disables core dumps of the calling process, and keeps unprivileged processes from reading its
+ * memory and descriptors. Returns MS_EIO on failure.
+ */
+int ms_sandbox_hide_memory(struct ms_err *err);
+
+#endif

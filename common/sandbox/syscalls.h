@@ -1,0 +1,41 @@
+/*
+ * The system calls that each worker may make, enforced by a seccomp filter.
+ *
+ * Any other call fails with ENOSYS, as it would on a kernel that lacks the call. Libraries handle
+ * that error by using an older call, so a library upgrade does not stop a worker. The kernel also
+ * reports the blocked call on a descriptor, the listener, which the supervisor reads. A SIGSYS
+ * handler could not do this job, because glibc starts threads with all signals blocked.
+ */
+#ifndef METASTORE_COMMON_SANDBOX_SYSCALLS_H
+#define METASTORE_COMMON_SANDBOX_SYSCALLS_H
+
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/roles.h"
+
+/* Stands for every call that has this or a higher number, or belongs to another architecture. */
+#define MS_SYSCALL_OTHER      1023
+#define MS_SYSCALL_NAME_BYTES 48
+
+/*
+ * Installs the filter of `role` in the calling thread, which must have set no_new_privs. Returns
+ * MS_EIO on failure.
+ *
+ * The caller owns *out_listener. A blocked call waits until ms_syscalls_reject_next() is called on
+ * the listener, or until the listener is closed. *out_listener is -1 if the kernel cannot provide a
+ * listener, for example because the container runtime has one. Blocked calls then fail at once.
+ */
+int ms_syscalls_restrict(enum ms_role role, int *out_listener, struct ms_err *err);
+
+/*
+ * Makes the next blocked call on a listener fail, and sets *out_number to the number of the call,
+ * which is at most MS_SYSCALL_OTHER. Never blocks. Returns MS_EAGAIN if no call is waiting,
+ * MS_EPEER if the worker has exited, and MS_EIO if the listener cannot be read.
+ */
+int ms_syscalls_reject_next(int listener, uint32_t *out_number, struct ms_err *err);
+
+/* Writes the name of a system call to dst, or its number if libseccomp does not know the name. */
+void ms_syscalls_name(uint32_t number, char dst[static MS_SYSCALL_NAME_BYTES]);
+
+#endif

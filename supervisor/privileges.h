@@ -1,0 +1,39 @@
+/*
+ * The supervisor's own privileges: implements --user, and protects the keys in its memory.
+ *
+ * With --user, the supervisor opens its ports and reads its keys as root. It then becomes the user
+ * for good, before it starts a worker. It never opens a file in the data directory as root.
+ */
+#ifndef METASTORE_SUPERVISOR_PRIVILEGES_H
+#define METASTORE_SUPERVISOR_PRIVILEGES_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "common/config/config.h"
+#include "common/err.h"
+#include "supervisor/datadir/datadir.h"
+
+struct privileges_user {
+    bool must_switch; /* False without --user, or if the process already runs as that user. */
+    uid_t uid;
+    gid_t gid;
+    int parent_death_signal; /* The PR_SET_PDEATHSIG setting that the process started with. */
+};
+
+/*
+ * Looks up --user into *user, and calls datadir_open() as that user. Missing directories are
+ * created for the user, but existing ones keep their owner. Returns MS_EINVAL if the user or group
+ * is unknown, MS_EPERM if the process may not become the user, or an error of datadir_open().
+ */
+int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
+                            struct datadir *out, struct ms_err *err);
+
+/*
+ * Permanently becomes `user`. Unless --sandbox is off, also hides the supervisor's memory from
+ * other processes and from core dumps. Logs a warning if the workers will not be fully confined.
+ */
+int privileges_drop(const struct ms_config *config, const struct privileges_user *user,
+                    struct ms_err *err);
+
+#endif
