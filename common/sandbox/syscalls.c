@@ -64,7 +64,7 @@ static const struct {
     /* Time and random numbers. */
     {ALL,
      {"clock_gettime", "clock_getres", "gettimeofday", "time", "nanosleep", "clock_nanosleep",
-      "getrandom"}},
+      "alarm", "setitimer", "getrandom"}},
     /* Information about the process and the machine. */
     {ALL,
      {"getpid", "gettid", "getuid", "geteuid", "getgid", "getegid", "getrusage", "getpriority",
