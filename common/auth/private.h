@@ -1,5 +1,5 @@
 /*
- * Operations on the table of rows, shared by the files of common/auth/.
+ * Operations on the table that stores the users, roles and permissions. Only the files in common/auth/ use them.
  */
 #ifndef METASTORE_COMMON_AUTH_PRIVATE_H
 #define METASTORE_COMMON_AUTH_PRIVATE_H
