@@ -59,7 +59,9 @@ void history_holds_tick(struct history_holds *holds, const struct ms_conf_state 
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != holds->self) {
             /*
-             * A send failure is harmless. This message is repeated periodically for as long as this member needs an old revision. Without a repeat, the peer soon stops keeping that revision.
+             * A send failure is harmless. This message is repeated periodically for as long as this
+             * member needs an old revision. Without a repeat, the peer soon stops keeping that
+             * revision.
              */
             (void)peers_network_send_control(holds->network, conf->members[i].id,
                                              PEERS_CONTROL_HISTORY_HOLD, report, sizeof(report));

@@ -284,7 +284,8 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /*
-         * Writes are paused when the size of the log exceeds `due`. Raise `due` in proportion to the growth of the state, so that a workload that only adds data never causes a pause.
+         * Writes are paused when the log exceeds a multiple of `due`. Raise `due` in proportion to
+         * the growth of the state, so that a workload that only adds data never causes a pause.
          */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }

@@ -1,5 +1,6 @@
 /*
- * Operations on the table that stores the users, roles and permissions. Only the files in common/auth/ use them.
+ * Operations on the table that stores the users, roles and permissions. Only the files in
+ * common/auth/ use them.
  */
 #ifndef METASTORE_COMMON_AUTH_PRIVATE_H
 #define METASTORE_COMMON_AUTH_PRIVATE_H

@@ -559,7 +559,8 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
 
 /*
  * A lease id is corrupted and then saved in a snapshot. The snapshot can still be loaded, so the
- * corruption shows only when the lease is revoked. Reloading the snapshot does not help, so the member must be repaired from another member.
+ * corruption shows only when the lease is revoked. Reloading the snapshot does not help, so the
+ * member must be repaired from another member.
  */
 Test(divergence, corruption_in_a_snapshot_is_repaired_when_an_apply_finds_it)
 {
