@@ -617,6 +617,8 @@ void http1_setup(struct http_server *server)
     h2o_globalconf_t *config = &server->config;
     h2o_pathconf_t *path;
 
+    /* libh2o would move large buffers to files in /tmp, which the sandbox does not allow. */
+    h2o_socket_buffer_mmap_settings.threshold = SIZE_MAX;
     h2o_config_init(config);
     /*
      * Leave libh2o's server name empty. set_headers() adds the Server header instead, which avoids
