@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/eventfd.h"
+#include "common/thread_name.h"
 
 #define THREAD_NICE 10
 
@@ -19,6 +20,7 @@ static void *thread_main(void *ctx)
 {
     struct ms_work_thread *work = ctx;
 
+    MS_THREAD_SET_NAME("work");
     /* On Linux, nice() affects only the calling thread. A failure is harmless. */
     (void)!nice(THREAD_NICE);
     for (;;) {

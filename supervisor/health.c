@@ -62,12 +62,13 @@ static void check_start(struct supervisor *s, struct worker *worker)
  * would apply the same command again.
  *
  * storaged counts as busy if its main thread is runnable. It also counts as busy while RocksDB
- * flushes or compacts, because the main thread might be waiting for RocksDB.
+ * flushes or compacts, because the main thread might be waiting for RocksDB. storaged's
+ * own background threads do not count, because they can keep working while the main thread hangs.
  */
 static void extend_if_busy(struct worker *worker, struct ms_instant now)
 {
     if (worker->role->role == MS_ROLE_STORAGED && !liveness_ping_due(&worker->liveness) &&
-        (process_is_runnable(worker->pid) || process_runs_rocksdb_job(worker->pid))) {
+        process_is_busy(worker->pid)) {
         liveness_extend(&worker->liveness, now);
     }
 }

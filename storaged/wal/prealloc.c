@@ -19,6 +19,7 @@
 
 #include "common/dir.h"
 #include "common/eventfd.h"
+#include "common/thread_name.h"
 #include "storaged/disk/dir.h"
 
 struct wal_prealloc {
@@ -289,6 +290,7 @@ static void *prealloc_run(void *arg)
     struct wal_prealloc *prealloc = arg;
     int rc = MS_OK;
 
+    MS_THREAD_SET_NAME("prealloc");
     /* Errors are ignored, because leftover files only waste disk space. */
     (void)ms_dir_remove_files(prealloc->disk.dir_fd, wal_segment_is_temporary, "", NULL);
     (void)pthread_mutex_lock(&prealloc->lock);

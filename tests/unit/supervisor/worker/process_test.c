@@ -3,16 +3,17 @@
  */
 #include <criterion/criterion.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/exit_codes.h"
+#include "common/thread_name.h"
 #include "supervisor/worker/process.h"
 #include "tests/timeouts.h"
 
@@ -133,9 +134,12 @@ Test(process, zombie_counts_as_exited)
     cr_assert(process_exits_within(pid, 0));
 }
 
-Test(process, only_a_thread_named_by_rocksdb_counts_as_its_job)
+Test(process, a_background_thread_of_metastore_does_not_count_as_busy, .timeout = 60)
 {
-    cr_assert_not(process_runs_rocksdb_job(getpid()));
-    cr_assert_eq(prctl(PR_SET_NAME, "rocksdb:low"), 0);
-    cr_assert(process_runs_rocksdb_job(getpid()));
+    cr_assert(process_is_busy(getpid()));
+    MS_THREAD_SET_NAME("log");
+    /* A sanitizer's own thread may be runnable for a moment. */
+    while (process_is_busy(getpid())) {
+        (void)sched_yield();
+    }
 }
