@@ -24,7 +24,8 @@ struct privileges_user {
 /*
  * Looks up --user into *user, and calls datadir_open() as that user. Missing directories are
  * created for the user, but existing ones keep their owner. Returns MS_EINVAL if the user or group
- * is unknown, MS_EPERM if the process may not become the user, or an error of datadir_open().
+ * is unknown, MS_EPERM if the process may not become the user or the workers could not use the
+ * directory, or an error of datadir_open().
  */
 int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err);

@@ -1,6 +1,7 @@
 #include "common/sandbox/sandbox.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <openssl/crypto.h>
 #include <stdbool.h>
@@ -53,6 +54,35 @@ static int drop_privileges(struct ms_err *err)
     }
     if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot set no_new_privs");
+    }
+    return MS_OK;
+}
+
+int ms_sandbox_check_dir(const char *path, struct ms_err *err)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[_LINUX_CAPABILITY_U32S_3] = {{0}};
+    struct __user_cap_data_struct lowered[_LINUX_CAPABILITY_U32S_3];
+    bool is_denied;
+
+    /* The capabilities that override file permissions are in the first word. */
+    if (syscall(SYS_capget, &header, held) != 0 || held[0].effective == 0) {
+        return MS_OK;
+    }
+    memcpy(lowered, held, sizeof(lowered));
+    lowered[0].effective = 0;
+    if (syscall(SYS_capset, &header, lowered) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot drop capabilities");
+    }
+    is_denied = faccessat(AT_FDCWD, path, R_OK | W_OK | X_OK, AT_EACCESS) != 0 && errno == EACCES;
+    if (syscall(SYS_capset, &header, held) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot restore capabilities");
+    }
+    if (is_denied) {
+        return ms_err_set(err, MS_EPERM, EACCES,
+                          "workers have no capabilities, even as root; pass the directory's owner "
+                          "as --user, or change the permissions of %s and its parents",
+                          path);
     }
     return MS_OK;
 }

@@ -24,6 +24,12 @@
 int ms_sandbox_enter(enum ms_role role, int *out_listener, struct ms_err *err);
 
 /*
+ * Returns MS_EPERM if the caller has capabilities, and could not use the directory without them, as
+ * a worker must. A missing directory is not an error. Returns MS_EIO on other failures.
+ */
+int ms_sandbox_check_dir(const char *path, struct ms_err *err);
+
+/*
  * Disables core dumps of the calling process, and keeps unprivileged processes from reading its
  * memory and descriptors. Returns MS_EIO on failure.
  */
