@@ -15,7 +15,16 @@
 /* Time for which audit_file_append() waits for space in a FIFO. */
 #define FULL_WAIT_MS 50
 
-int audit_file_open(struct audit_file *file, const char *path, struct ms_err *err)
+/* Returns the standard descriptor that `path` names, or -1 for any other path. */
+static int standard_fd_of(const char *path)
+{
+    if (strcmp(path, "/dev/stdout") == 0) {
+        return STDOUT_FILENO;
+    }
+    return strcmp(path, "/dev/stderr") == 0 ? STDERR_FILENO : -1;
+}
+
+static int open_path(const char *path)
 {
     const int flags = O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
     struct stat st;
@@ -25,12 +34,20 @@ int audit_file_open(struct audit_file *file, const char *path, struct ms_err *er
     if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode)) {
         fd = open(path, O_RDWR | flags, FILE_MODE);
     }
-    if (fd < 0) {
-        fd = open(path, O_WRONLY | flags, FILE_MODE);
-    }
+    return fd >= 0 ? fd : open(path, O_WRONLY | flags, FILE_MODE);
+}
+
+int audit_file_open(struct audit_file *file, const char *path, struct ms_err *err)
+{
+    /* A standard stream cannot be opened by name if it is a socket or another user's pipe. */
+    const int standard_fd = standard_fd_of(path);
+    const bool is_shared = standard_fd >= 0;
+    const int fd = is_shared ? fcntl(standard_fd, F_DUPFD_CLOEXEC, 0) : open_path(path);
+    struct stat st;
+
     /* EPERM means that the operator has given the file to another user, or made it append-only. */
     if (fd < 0 || fstat(fd, &st) != 0 ||
-        (S_ISREG(st.st_mode) && fchmod(fd, FILE_MODE) != 0 && errno != EPERM)) {
+        (!is_shared && S_ISREG(st.st_mode) && fchmod(fd, FILE_MODE) != 0 && errno != EPERM)) {
         const int rc = ms_err_set(err, MS_EIO, errno, "cannot open the audit log %s", path);
 
         ms_file_close(fd);
@@ -38,6 +55,7 @@ int audit_file_open(struct audit_file *file, const char *path, struct ms_err *er
     }
     ms_file_close(file->fd);
     file->fd = fd;
+    file->is_shared = is_shared;
     file->is_regular = S_ISREG(st.st_mode);
     file->ends_in_partial_line = file->ends_in_partial_line && st.st_size > 0;
     return MS_OK;
@@ -60,6 +78,7 @@ static void remove_partial_line(struct audit_file *file, const char *lines, size
 
     if (partial_bytes > 0) {
         file->ends_in_partial_line =
+            file->is_shared ||
             ftruncate(file->fd, lseek(file->fd, 0, SEEK_CUR) - partial_bytes) != 0;
     }
 }

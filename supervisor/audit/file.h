@@ -2,7 +2,7 @@
  * Appends lines to the audit log's file, which can be a regular file, a FIFO or a device.
  *
  * These functions can block on a slow disk, so the event loop must not call them while the node is
- * running. A FIFO blocks them only briefly.
+ * running. A FIFO blocks them only briefly, unless it is standard output or standard error.
  */
 #ifndef METASTORE_SUPERVISOR_AUDIT_FILE_H
 #define METASTORE_SUPERVISOR_AUDIT_FILE_H
@@ -15,12 +15,14 @@
 struct audit_file {
     int fd; /* -1 while no file is open */
     bool is_regular;
+    bool is_shared; /* standard output or standard error, to which others write too */
     bool ends_in_partial_line;
 };
 
 /*
  * Opens or creates the file at `path`, and closes the previous file. On failure, returns MS_EIO and
- * keeps the previous file.
+ * keeps the previous file. For /dev/stdout and /dev/stderr, duplicates the descriptor, and changes
+ * neither its blocking mode nor the file's permissions.
  */
 int audit_file_open(struct audit_file *file, const char *path, struct ms_err *err);
 
