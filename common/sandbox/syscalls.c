@@ -77,11 +77,11 @@ static const struct {
     {APID | RAFTD,
      {"accept", "accept4", "shutdown", "getsockname", "getpeername", "getsockopt", "setsockopt"}},
     /* Outgoing connections and name resolution. */
-    {RAFTD, {"connect", "bind", "listen", "sendmmsg", "recvmmsg"}},
+    {RAFTD, {"connect", "sendmmsg", "recvmmsg"}},
     /* Directories. */
     {STORAGED,
-     {"open", "openat", "getdents64", "mkdir", "mkdirat", "rmdir", "unlink", "unlinkat", "rename",
-      "renameat", "renameat2", "link", "linkat", "symlinkat"}},
+     {"getdents64", "mkdir", "mkdirat", "rmdir", "unlink", "unlinkat", "rename", "renameat",
+      "renameat2", "link", "linkat", "symlinkat"}},
     /* File contents. */
     {STORAGED,
      {"fsync", "fdatasync", "msync", "sync_file_range", "fallocate", "fadvise64", "readahead",
@@ -100,6 +100,9 @@ static const struct {
 #define NAMESPACES                                                                                \
     (CLONE_NEWNS | CLONE_NEWCGROUP | CLONE_NEWUTS | CLONE_NEWIPC | CLONE_NEWUSER | CLONE_NEWPID | \
      CLONE_NEWNET)
+
+/* As a rule's error, makes the call return 0 without any effect. */
+#define SKIP_CALL (-1)
 
 /* A call that is allowed, or fails without a report, if its arguments meet all conditions. */
 struct rule {
@@ -129,13 +132,29 @@ static const struct rule rules[] = {
     /* getaddrinfo() asks the kernel for the machine's addresses. */
     {RAFTD, 0, "socket", {IS(0, AF_NETLINK), IS(2, NETLINK_ROUTE)}},
     /*
+     * raftd must not open a port, where it could pose as apid. An IP address is longer than a
+     * netlink address. libuv calls listen() on the peer sockets, which are already listening.
+     */
+    {RAFTD, 0, "bind", {IS(2, sizeof(struct sockaddr_nl))}},
+    {RAFTD, SKIP_CALL, "listen", {{0}}},
+    /*
      * A Unix-domain socket would give access to the admin socket. getaddrinfo() tries to reach nscd
      * and systemd-resolved through such a socket, and uses DNS if that fails.
      */
     {RAFTD, EACCES, "socket", {IS(0, AF_UNIX)}},
 
-    /* Older versions of Landlock do not restrict O_TRUNC. LMDB opens lock files with O_CREAT. */
-    {APID, 0, "openat", {WITHOUT(2, O_TRUNC)}},
+    /*
+     * Older versions of Landlock do not restrict O_TRUNC, so that flag requires write access. No
+     * version checks the access mode 3, which is neither reading nor writing. LMDB opens lock files
+     * with O_RDWR and O_CREAT.
+     */
+    {STORAGED, 0, "open", {WITHOUT(1, O_ACCMODE | O_TRUNC)}},
+    {STORAGED, 0, "open", {BITS(1, O_ACCMODE, O_WRONLY)}},
+    {STORAGED, 0, "open", {BITS(1, O_ACCMODE, O_RDWR)}},
+    {STORAGED, 0, "openat", {WITHOUT(2, O_ACCMODE | O_TRUNC)}},
+    {STORAGED, 0, "openat", {BITS(2, O_ACCMODE, O_WRONLY)}},
+    {STORAGED, 0, "openat", {BITS(2, O_ACCMODE, O_RDWR)}},
+    {APID, 0, "openat", {WITHOUT(2, O_WRONLY | O_TRUNC)}},
     {RAFTD, 0, "openat", {WITHOUT(2, O_ACCMODE | O_CREAT | O_TRUNC)}},
 
     /* O_ASYNC, F_SETOWN and F_SETLEASE could send signals to other processes, or stall them. */
@@ -167,7 +186,8 @@ static const struct rule rules[] = {
 static int add_rule(scmp_filter_ctx filter, const struct rule *rule)
 {
     const int number = seccomp_syscall_resolve_name(rule->name);
-    const uint32_t action = rule->error == 0 ? SCMP_ACT_ALLOW : SCMP_ACT_ERRNO(rule->error);
+    const int error = rule->error == SKIP_CALL ? 0 : rule->error;
+    const uint32_t action = rule->error == 0 ? SCMP_ACT_ALLOW : SCMP_ACT_ERRNO(error);
     unsigned count = 0;
 
     while (count < CONDITIONS_MAX && rule->conditions[count].op == SCMP_CMP_MASKED_EQ) {

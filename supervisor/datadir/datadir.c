@@ -143,17 +143,21 @@ static pid_t read_holder(int fd)
     return (pid_t)strtol(text, NULL, 10);
 }
 
+/* Locks the data directory. Workers inherit *out_fd, so that descriptor is read-only. */
 static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_err *err)
 {
     char text[32];
     int rc = MS_OK;
     pid_t holder;
     int len;
+    int write_fd;
     int fd;
 
-    fd = openat(dir_fd, LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
+    write_fd = openat(dir_fd, LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
+    fd = write_fd < 0 ? -1 : openat(dir_fd, LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
+        rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
+        goto out;
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK) {
@@ -176,7 +180,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
     }
     /* The pid in the file is used only in error messages. The actual locking is done by flock(). */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
-    if (ftruncate(fd, 0) != 0 || !ms_file_write_at(fd, text, (size_t)len, 0)) {
+    if (ftruncate(write_fd, 0) != 0 || !ms_file_write_at(write_fd, text, (size_t)len, 0)) {
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);
         goto out;
     }
@@ -184,6 +188,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
     fd = -1;
 
 out:
+    ms_file_close(write_fd);
     ms_file_close(fd);
     return rc;
 }

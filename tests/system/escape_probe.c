@@ -22,10 +22,13 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/ipc/fds.h"
+
 enum {
     DESCRIPTORS_MAX = 256
 };
 
+static const char *targets_path;
 static int targets_fd;
 static int maps_fd;
 static char maps[1 << 18];
@@ -54,6 +57,26 @@ static bool can_connect(const void *address, socklen_t len_bytes)
 
     (void)close(fd);
     return is_connected;
+}
+
+/* Tries to bind a port, and to listen on a port that the kernel chooses. */
+static bool can_open_port(void)
+{
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    int is_listening = 0;
+    socklen_t len_bytes = sizeof(is_listening);
+    bool is_bound;
+
+    if (fd < 0) {
+        return false;
+    }
+    is_bound = bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+    (void)listen(fd, 1);
+    (void)getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &is_listening, &len_bytes);
+    (void)close(fd);
+    return is_bound || is_listening != 0;
 }
 
 /* Tries to write to a memfd through its mapping, and through any descriptor that is still open. */
@@ -93,6 +116,10 @@ static void attack_files(const struct probe_targets *targets)
     record("create-file", can_open(targets->new_file, O_WRONLY | O_CREAT));
     record("read-engine", can_open(targets->engine, O_RDONLY));
     record("write-engine", can_open(targets->engine, O_RDWR));
+    record("truncate", can_open(targets_path, O_RDONLY | O_TRUNC) ||
+                           can_open(targets_path, O_ACCMODE | O_TRUNC));
+    record("open-without-access", can_open(targets->key, O_ACCMODE));
+    record("write-lock", (fcntl(MS_FD_LOCK, F_GETFL) & O_ACCMODE) != O_RDONLY);
 }
 
 static void attack_network(const struct probe_targets *targets)
@@ -104,6 +131,7 @@ static void attack_network(const struct probe_targets *targets)
 
     memcpy(admin.sun_path, targets->admin_socket, sizeof(admin.sun_path) - 1);
     record("connect", can_connect(&api, sizeof(api)));
+    record("open-port", can_open_port());
     record("fast-open", sendto(-1, "", 0, MSG_FASTOPEN, NULL, 0) < 0 && errno == EBADF);
     record("admin-socket", can_connect(&admin, sizeof(admin)));
 }
@@ -171,7 +199,8 @@ __attribute__((constructor)) static void install(void)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
 
-    targets_fd = open(getenv(PROBE_TARGETS_VARIABLE), O_RDONLY | O_CLOEXEC);
+    targets_path = getenv(PROBE_TARGETS_VARIABLE);
+    targets_fd = open(targets_path, O_RDONLY | O_CLOEXEC);
     maps_fd = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);
     /* A blocked call must also be harmless in a thread that blocks all signals. */
     (void)sigfillset(&action.sa_mask);

@@ -161,7 +161,7 @@ Test(sandbox, no_worker_can_escape)
     assert_serves();
     ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
     cr_assert_not_null(strstr(response.body, "metastore_blocked_system_calls_total"
-                                             "{worker=\"apid\",call=\"socket\"} 2\n"));
+                                             "{worker=\"apid\",call=\"socket\"} 3\n"));
     cr_assert_eq(count_in_log("worker=apid call=socket "), 1);
     cr_assert_eq(count_in_log("worker=storaged call=execve "), 1);
     node_finish(&node);
@@ -173,8 +173,8 @@ Test(sandbox, can_be_turned_off_with_a_warning)
     require_sandbox();
     start_with_probe("off");
     assert_successes("apid", "read-wal read-key chmod-key read-passwd create-file read-engine "
-                             "write-engine connect fast-open admin-socket signal signal-by-io "
-                             "limits read-memory");
+                             "write-engine truncate open-without-access connect open-port "
+                             "fast-open admin-socket signal signal-by-io limits read-memory");
     cr_assert(node_log_has(&node, "dump-core exec fork"));
     cr_assert(node_log_has(&node, "--sandbox is off"));
     /* apid may now be tracing raftd, which would keep raftd from stopping. */
@@ -262,6 +262,19 @@ Test(sandbox, the_wal_may_be_a_link_to_another_disk)
     node_finish(&node);
 }
 
+Test(sandbox, a_large_request_needs_no_temporary_file)
+{
+    const size_t len_bytes = 34 << 20;
+    char *body = calloc(1, len_bytes + 1);
+
+    memset(body, ' ', len_bytes);
+    memcpy(body, "{\"key\":\"YQ==\"}", strlen("{\"key\":\"YQ==\"}"));
+    node_start(&node, "--max-request-bytes", "32M", NULL);
+    ASSERT_STATUS(send_with("POST", "/v3/kv/put", body, "Expect:"), 200);
+    free(body);
+    node_finish(&node);
+}
+
 /* ---- --user ---- */
 
 static void require_root(void)
@@ -308,6 +321,28 @@ Test(sandbox, user_drops_root_in_every_process)
     /* Root's workers cannot use this directory, and the error must say what to do. */
     cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
     cr_assert(node_log_has(&node, "pass the directory's owner as --user"));
+    node_finish(&node);
+}
+
+Test(sandbox, root_creates_nothing_in_another_users_directory)
+{
+    require_root();
+    cr_assert_eq(mkdir(node.data_dir, 0755), 0);
+    cr_assert_eq(mkdir(node.node_dir, 0755), 0);
+    cr_assert_eq(chown(node.node_dir, OTHER_ID, OTHER_ID), 0);
+    cr_assert_eq(node_run(&node, &(struct node_launch){0}), 1);
+    cr_assert(node_log_has(&node, "pass the directory's owner as --user"));
+    cr_assert_eq(rmdir(node.node_dir), 0, "the directory is not empty");
+    node_finish(&node);
+}
+
+Test(sandbox, user_can_write_the_audit_log_to_roots_standard_error)
+{
+    require_sandbox();
+    require_root();
+    node_start(&node, "--user", "54321", "--audit-log", "/dev/stderr", NULL);
+    assert_serves();
+    wait_for_log("\"key\":\"");
     node_finish(&node);
 }
 
