@@ -9,6 +9,7 @@
 
 #include "common/conf_state.h"
 #include "common/ipc/entries.h"
+#include "common/kv/command.h"
 #include "raftd/conf/snapshot_conf.h"
 #include "raftd/storage/entries.h"
 #include "tests/unit/raftd/heap_fixture.h"
@@ -229,6 +230,37 @@ Test(log_client, commit_index_never_exceeds_last_entry_of_record)
     cr_assert_eq(body.hard_state.commit, 4);
     cr_assert(next(&f, &body));
     cr_assert_eq(body.hard_state.commit, 5);
+    fini(&f);
+}
+
+Test(log_client, commit_of_an_auth_change_is_written_without_entries)
+{
+    static const uint8_t body[8];
+    const struct ms_command command = {
+        .kind = MS_COMMAND_AUTH, .body = body, .body_bytes = sizeof(body)};
+    uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(body)];
+    const struct raft_entry entry = {
+        .term = 1, .index = 1, .data = bytes, .len_bytes = sizeof(bytes)};
+    struct raft_message message = {.type = RAFT_MSG_STORAGE_APPEND, .term = 1};
+    struct ms_log_append sent;
+    struct fixture f;
+
+    ms_command_encode(&command, bytes);
+    init(&f, log_at(0, 0, 0));
+    cr_assert_eq(raft_slice_create(&heap, &entry, 1, &message.entries), MS_OK);
+    cr_assert_eq(log_client_append(&f.client, &message, (struct ms_instant){0}), MS_OK);
+    append(&f, 2, 2, 1, 0);
+    cr_assert(next(&f, &sent));
+    cr_assert(next(&f, &sent));
+    cr_assert_not(next(&f, &sent));
+
+    append(&f, 3, 2, 1, 1);
+    cr_assert(next(&f, &sent));
+    cr_assert_eq(sent.count, 0);
+    cr_assert_eq(sent.hard_state.commit, 1);
+
+    append(&f, 3, 2, 1, 2);
+    cr_assert_not(next(&f, &sent), "the commit of an ordinary entry waits for the next write");
     fini(&f);
 }
 
