@@ -19,6 +19,7 @@
 #define MS_MEMDB_LOCKS_DIR      "locks"
 #define MS_MEMDB_DIR_NAME_BYTES 64
 #define MS_MEMDB_DIR_COUNT      2
+#define MS_MEMDB_PRIMARY        0 /* index of the state directory in --memory-dir */
 
 /* The paths of a node's state directories, and of their subdirectories for lock files. */
 struct ms_memdb_dirs {

@@ -46,7 +46,7 @@ static int link_files(const struct rocks_overlay *overlay, const char *directory
 
         if (is_needed(dir.name) &&
             (!join(target, absolute, dir.name) || !join(name, overlay->path, dir.name) ||
-             symlink(target, name) != 0)) {
+             symlinkat(target, AT_FDCWD, name) != 0)) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot create a link to %s in %s", dir.name,
                             overlay->path);
         }

@@ -9,6 +9,7 @@
 #include <sys/statvfs.h>
 
 #include "common/config/memory_budget.h"
+#include "common/kv/memdb_dirs.h"
 #include "common/log.h"
 #include "storaged/disk/dir.h"
 #include "storaged/rocks/engine.h"
@@ -100,6 +101,7 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
                                struct state_dir **out, struct ms_err *err)
 {
     struct rocks_engine_options options;
+    struct ms_memdb_dirs dirs;
     uint64_t buffers = tuning_of(config).write_buffer_bytes * RESERVE_BUFFERS;
 
     rocks_engine_defaults(NULL, &options);
@@ -107,7 +109,11 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
     options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
     options.reserve_bytes = reserve_for(
         directory, buffers > ROCKS_ENGINE_RESERVE_BYTES ? buffers : ROCKS_ENGINE_RESERVE_BYTES);
-    options.overlay_dir = disk_dir_is_read_only(directory) ? config->memory_dir : NULL;
+    if (disk_dir_is_read_only(directory)) {
+        ms_memdb_dirs_init(&dirs, config->memory_dir, config->node_dir);
+        ms_memdb_dirs_create(&dirs, MS_MEMDB_PRIMARY);
+        options.overlay_dir = dirs.state[MS_MEMDB_PRIMARY];
+    }
     return rocks_state_dir_open(directory, &options, out, err);
 }
 

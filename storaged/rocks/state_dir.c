@@ -3,6 +3,7 @@
  */
 #include "storaged/rocks/state_dir.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -13,6 +14,7 @@
 struct rocks_state_dir {
     struct state_dir base;
     struct rocks_engine_options engine;
+    char overlay_dir[PATH_MAX]; /* the text that engine.overlay_dir points to */
 };
 
 static void rocks_state_dir_close(struct state_dir *base, bool stopped)
@@ -89,6 +91,10 @@ int rocks_state_dir_open(const char *directory, const struct rocks_engine_option
     }
     dir->base.ops = &rocks_state_dir_ops;
     dir->engine = *engine;
+    if (engine->overlay_dir != NULL) {
+        (void)snprintf(dir->overlay_dir, sizeof(dir->overlay_dir), "%s", engine->overlay_dir);
+        dir->engine.overlay_dir = dir->overlay_dir;
+    }
     len = snprintf(dir->base.directory, sizeof(dir->base.directory), "%s", directory);
     if (len < 0 || (size_t)len >= sizeof(dir->base.directory)) {
         rc = ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", directory);
