@@ -246,7 +246,7 @@ def plan(quick):
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
         Step("setup", "tests/setup.sh", BUILD),
         Step("check", *MAKE, "check", exclusive=True),
-        Step("mutations", *MAKE, "mutations", exclusive=True),
+        Step("mutations", *MAKE, "unit-mutations", exclusive=True),
     ]
     for job in tooling:
         job.skip_if(SANITIZERS, "runs only without sanitizers")
