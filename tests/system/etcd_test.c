@@ -181,7 +181,7 @@ Test(etcd, invalid_requests_change_nothing)
         {"/v3/kv/range", "{\"key\":\"YQ==\",\"sort_order\":7}", 400},
         {"/v3/kv/txn", "{\"compare\":[{\"key\":\"YQ==\",\"target\":9}]}", 400},
         {"/v3/kv/nothing", "{}", 404},
-        {"/v3/auth/user/list", "{}", 501},
+        {"/v3/auth/user/add", "{}", 400},
         {"/v3/maintenance/downgrade", "{\"action\":\"ENABLE\",\"version\":\"3.5\"}", 400},
         {"/v3/auth/authenticate", "{}", 400},
     };

@@ -468,8 +468,7 @@ Test(node_install, a_graceful_stop_during_installation_is_recoverable)
     advance_to(&f, CRASH_IN_INSTALL, &shipped_snapshot);
     store_node_stop(f.node);
     f.node = NULL;
-    cr_assert(rmdir(f.config.memory_dir) == 0, "the memory directory is not empty");
-    cr_assert(mkdir(f.config.memory_dir, 0700) == 0);
+    fixture_expect_no_memory_files(&f);
     fixture_start(&f, MS_END_STOPPED);
     expect_states(&f, 41, 40, 40);
     replicate_put(&f, 41);

@@ -364,8 +364,7 @@ Test(node, a_graceful_stop_frees_memory_and_keeps_data_on_disk)
     fixture_append(&f, 2);
     store_node_stop(f.node);
     f.node = NULL;
-    cr_assert(rmdir(f.config.memory_dir) == 0, "the memory directory is not empty");
-    cr_assert(mkdir(f.config.memory_dir, 0700) == 0);
+    fixture_expect_no_memory_files(&f);
     fixture_start(&f, MS_END_STOPPED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 2);
