@@ -8,17 +8,27 @@
 #include "common/log.h"
 #include "common/work_thread.h"
 
-/* Totals over all queues of login attempts from one client address. */
+/* The sizes of the address groups that take turns on the thread, from the largest to the smallest.
+ */
+enum scope {
+    SCOPE_NETWORK,
+    SCOPE_SUBNET,
+    SCOPE_ADDRESS,
+    SCOPE_COUNT
+};
+
+/* Totals over all queues of login attempts from one network, subnet or client address. */
 struct origin {
-    struct ms_id_node node; /* node.id is the hash of the address */
+    struct ms_id_node node; /* node.id is the hash of the address prefix */
     size_t queue_count;
     uint64_t failures;
+    uint64_t position; /* place in the round-robin order; the lowest value has waited longest */
 };
 
 /* The login attempts for one user from one address. */
 struct login_queue {
     struct ms_id_node node; /* node.id is the hash of the user name and the address */
-    struct origin *origin;
+    struct origin *origins[SCOPE_COUNT];
     struct ms_queue jobs;
     struct ms_queue_node link; /* in passwords->active or passwords->idle */
     bool is_active;
@@ -57,7 +67,9 @@ struct passwords {
     /* the login queues that are not in `active`, ordered by their forget_at time */
     struct ms_queue idle;
     struct ms_queue hash_jobs;
-    uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
+    enum scope turn;        /* the scope that decides which login queue is served next */
+    uint64_t last_position; /* the highest position that an origin has been given */
+    uint64_t due_ns;        /* when passwords_pump() must next look at the active queues */
     struct secret_cache verified;
 };
 
@@ -92,9 +104,17 @@ static bool is_verified(const struct passwords *passwords, uint32_t user,
 
 /* ---- login queues ---- */
 
-static uint64_t origin_id(const struct passwords *passwords, const struct password_attempt *attempt)
+static uint64_t origin_id(const struct passwords *passwords, const struct password_attempt *attempt,
+                          enum scope scope)
 {
-    return ms_hash_table_hash(&passwords->origins, &attempt->address, sizeof(attempt->address));
+    static const uint8_t v4_mapped[12] = {[10] = 0xff, [11] = 0xff};
+    static const size_t v4_prefix_bytes[SCOPE_COUNT] = {14, 15, 16}; /* /16, /24 and /32 */
+    static const size_t v6_prefix_bytes[SCOPE_COUNT] = {4, 6, 8};    /* /32, /48 and /64 */
+    const uint8_t *address = attempt->address.bytes;
+    const bool is_v4 = memcmp(address, v4_mapped, sizeof(v4_mapped)) == 0;
+
+    return ms_hash_table_hash(&passwords->origins, address,
+                              is_v4 ? v4_prefix_bytes[scope] : v6_prefix_bytes[scope]);
 }
 
 static struct origin *find_origin(const struct passwords *passwords, uint64_t id)
@@ -118,7 +138,7 @@ static struct login_queue *find_queue(const struct passwords *passwords, uint64_
 static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
 {
     const uint64_t parts[] = {
-        origin_id(passwords, attempt),
+        origin_id(passwords, attempt, SCOPE_ADDRESS),
         ms_hash_table_hash(&passwords->queues, attempt->name.data, attempt->name.len_bytes)};
     const uint64_t own_id = ms_hash_table_hash(&passwords->queues, parts, sizeof(parts));
     const struct origin *origin = find_origin(passwords, parts[0]);
@@ -129,14 +149,34 @@ static uint64_t queue_id(const struct passwords *passwords, const struct passwor
                : own_id;
 }
 
+/* Counts one more queue in an origin, which is created if necessary. Returns NULL on failure. */
+static struct origin *join_origin(struct passwords *passwords, uint64_t id)
+{
+    struct origin *origin = find_origin(passwords, id);
+
+    if (origin == NULL) {
+        origin = malloc(sizeof(*origin));
+        if (origin == NULL) {
+            return NULL;
+        }
+        *origin = (struct origin){.node.id = id, .position = ++passwords->last_position};
+        /* Adding cannot fail, because passwords_create() has reserved space in the table. */
+        (void)ms_hash_table_add(&passwords->origins, &origin->node.link);
+    }
+    origin->queue_count++;
+    return origin;
+}
+
 static void destroy_queue(struct passwords *passwords, struct login_queue *queue)
 {
-    struct origin *origin = queue->origin;
+    for (size_t scope = 0; scope < SCOPE_COUNT && queue->origins[scope] != NULL; scope++) {
+        struct origin *origin = queue->origins[scope];
 
-    origin->failures -= queue->failures;
-    if (--origin->queue_count == 0) {
-        ms_hash_table_remove(&passwords->origins, &origin->node.link);
-        free(origin);
+        origin->failures -= queue->failures;
+        if (--origin->queue_count == 0) {
+            ms_hash_table_remove(&passwords->origins, &origin->node.link);
+            free(origin);
+        }
     }
     ms_hash_table_remove(&passwords->queues, &queue->node.link);
     ms_queue_remove(&queue->link);
@@ -148,29 +188,25 @@ static int create_queue(struct passwords *passwords, const struct password_attem
 {
     struct login_queue *oldest = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link);
     struct login_queue *queue = calloc(1, sizeof(*queue));
-    struct origin *origin;
 
+    if (queue == NULL) {
+        return MS_ENOMEM;
+    }
     if (passwords->queues.count >= PASSWORDS_QUEUES_MAX && oldest != NULL) {
         destroy_queue(passwords, oldest);
     }
-    origin = find_origin(passwords, origin_id(passwords, attempt));
-    if (queue != NULL && origin == NULL) {
-        origin = calloc(1, sizeof(*origin));
-    }
-    if (queue == NULL || origin == NULL) {
-        free(queue);
-        return MS_ENOMEM;
-    }
-    /* Adding cannot fail, because passwords_create() has reserved space in both tables. */
-    if (origin->queue_count++ == 0) {
-        origin->node.id = origin_id(passwords, attempt);
-        (void)ms_hash_table_add(&passwords->origins, &origin->node.link);
-    }
     queue->node.id = id;
-    queue->origin = origin;
     ms_queue_init(&queue->jobs);
     ms_queue_append(&passwords->idle, &queue->link);
+    /* Adding cannot fail, because passwords_create() has reserved space in the table. */
     (void)ms_hash_table_add(&passwords->queues, &queue->node.link);
+    for (enum scope scope = SCOPE_NETWORK; scope < SCOPE_COUNT; scope++) {
+        queue->origins[scope] = join_origin(passwords, origin_id(passwords, attempt, scope));
+        if (queue->origins[scope] == NULL) {
+            destroy_queue(passwords, queue);
+            return MS_ENOMEM;
+        }
+    }
     *out = queue;
     return MS_OK;
 }
@@ -179,7 +215,9 @@ static void count_failure(struct login_queue *queue)
 {
     uint64_t delay_ms = PASSWORDS_DELAY_MIN_MS;
 
-    queue->origin->failures++;
+    for (size_t scope = 0; scope < SCOPE_COUNT; scope++) {
+        queue->origins[scope]->failures++;
+    }
     if (++queue->failures <= PASSWORDS_FREE_FAILURES) {
         return;
     }
@@ -320,6 +358,20 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
     }
 }
 
+/*
+ * Returns true if queue `a` goes before queue `b` in a turn of the given scope. Networks and
+ * subnets are served round-robin. Among addresses, the one with the fewest failures goes first.
+ */
+static bool precedes(const struct login_queue *a, const struct login_queue *b, enum scope turn)
+{
+    for (size_t scope = turn; scope < SCOPE_ADDRESS; scope++) {
+        if (a->origins[scope] != b->origins[scope]) {
+            return a->origins[scope]->position < b->origins[scope]->position;
+        }
+    }
+    return a->origins[SCOPE_ADDRESS]->failures < b->origins[SCOPE_ADDRESS]->failures;
+}
+
 /* Returns the job that the thread should run next, or NULL. */
 static struct password_job *choose(struct passwords *passwords, struct ms_instant now)
 {
@@ -330,13 +382,17 @@ static struct password_job *choose(struct passwords *passwords, struct ms_instan
     }
     MS_QUEUE_FOR_EACH(queue, &passwords->active, struct login_queue, link) {
         if (!ms_queue_is_empty(&queue->jobs) && queue->ready_at.ns <= now.ns &&
-            (best == NULL || queue->origin->failures < best->origin->failures)) {
+            (best == NULL || precedes(queue, best, passwords->turn))) {
             best = queue;
         }
     }
     if (best == NULL) {
         return NULL;
     }
+    for (size_t scope = 0; scope < SCOPE_ADDRESS; scope++) {
+        best->origins[scope]->position = ++passwords->last_position;
+    }
+    passwords->turn = (enum scope)((passwords->turn + 1) % SCOPE_COUNT);
     ms_queue_remove(&best->link);
     ms_queue_append(&passwords->active, &best->link);
     return first_job(&best->jobs);

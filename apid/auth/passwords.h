@@ -3,8 +3,12 @@
  *
  * Login attempts for the same user from the same address form a queue and are verified one at a
  * time. After a few failures, each further failure delays that queue. Other users and addresses
- * have their own queues, so an attacker cannot lock them out. When several queues are ready, the
- * address with the fewest recent failures goes first.
+ * have their own queues, so an attacker cannot lock them out.
+ *
+ * When several queues are ready, three rules take turns at choosing one. The first serves networks
+ * (IPv4 /16, IPv6 /32) round-robin, and the second serves subnets (/24, /48) round-robin. They keep
+ * an attacker with many neighboring addresses from taking every turn. The third chooses the address
+ * with the fewest recent failures, which limits an attacker who keeps guessing from many networks.
  *
  * A correct password is cached. An attempt may use the cache only at the front of a queue that is
  * not delayed. Otherwise the cache would let an attacker test passwords without any delay. For the

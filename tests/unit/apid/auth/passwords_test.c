@@ -55,7 +55,7 @@ static void on_done(struct password_job *job, int rc)
 static struct password_attempt attempt_of(uint8_t address, const char *name, const char *password)
 {
     return (struct password_attempt){
-        .name = text(name), .password = text(password), .address.bytes = {address}};
+        .name = text(name), .password = text(password), .address.bytes = {[7] = address}};
 }
 
 static void begin(struct login *login, uint8_t address, const char *name, const char *password)
@@ -191,6 +191,57 @@ Test(passwords, address_with_the_fewest_failures_goes_first)
     cr_assert_eq(finish(&innocent), MS_OK);
     cr_assert_eq(suspect.rc, MS_EAGAIN);
     cr_assert_eq(finish(&suspect), MS_EPERM);
+}
+
+static void begin_from(struct login *login, struct http_address address, const char *password)
+{
+    *login = (struct login){.job = {.done = on_done, .attempt = attempt_of(0, "alice", password)},
+                            .rc = MS_EAGAIN};
+    login->job.attempt.address = address;
+    cr_assert_eq(passwords_verify(passwords, &login->job), MS_OK);
+}
+
+/*
+ * Lets alice mistype her password, and then log in behind 200 guesses. Their addresses differ from
+ * hers in the byte at index `differing`, and from each other in the next byte.
+ */
+static void expect_early_turn(struct http_address home, size_t differing)
+{
+    static struct login guesses[200];
+    struct login login;
+    size_t served = 0;
+
+    begin_from(&login, home, "typo");
+    cr_assert_eq(finish(&login), MS_EPERM);
+    for (size_t i = 0; i < 200; i++) {
+        struct http_address address = home;
+
+        address.bytes[differing]++;
+        address.bytes[differing + 1] = (uint8_t)i;
+        begin_from(&guesses[i], address, "guess");
+    }
+    cr_assert_eq(finish(&guesses[0]), MS_EPERM);
+    begin_from(&login, home, PASSWORD);
+    cr_assert_eq(finish(&login), MS_OK);
+    for (size_t i = 0; i < 200; i++) {
+        served += guesses[i].rc != MS_EAGAIN;
+    }
+    cr_assert_leq(served, 5);
+}
+
+Test(passwords, many_addresses_in_another_ipv4_network_block_no_login)
+{
+    expect_early_turn((struct http_address){{[10] = 0xff, 0xff, 10, 0, 0, 1}}, 13);
+}
+
+Test(passwords, many_addresses_in_another_ipv4_subnet_block_no_login)
+{
+    expect_early_turn((struct http_address){{[10] = 0xff, 0xff, 10, 0, 0, 1}}, 14);
+}
+
+Test(passwords, many_addresses_in_another_ipv6_subnet_block_no_login)
+{
+    expect_early_turn((struct http_address){{0x20, 0x01, 0x0d, 0xb8}}, 5);
 }
 
 Test(passwords, waiting_jobs_see_a_user_who_was_added_meanwhile)
