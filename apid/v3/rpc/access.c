@@ -149,3 +149,29 @@ void access_serve(struct rpc *rpc)
         auth_admit(rpc->v3->auth, call);
     }
 }
+
+static void on_op_decided(void *ctx, const struct store_result *result)
+{
+    struct rpc *rpc = ctx;
+
+    rpc->user = rpc->auth_call->user;
+    store_audit_denial(rpc->origin, &rpc->op, result);
+    if (result->status != STORE_OK || result->code != MS_RESULT_OK) {
+        rpc_reject(rpc, v3_error_of_denial(result));
+    } else {
+        rpc->next(rpc, result);
+    }
+}
+
+void access_require_op(struct rpc *rpc, rpc_next *next)
+{
+    struct auth_call *call = rpc_begin_auth_call(rpc, next);
+
+    if (call != NULL) {
+        call->done = on_op_decided;
+        call->request = (struct ms_auth_request){.need = MS_NEED_OP, .op = &rpc->op};
+        /* A member that lags might not know that the permission has been revoked. */
+        call->is_linearizable = store_requires_credentials(rpc->v3->store);
+        auth_admit(rpc->v3->auth, call);
+    }
+}

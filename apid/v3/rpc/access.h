@@ -15,4 +15,11 @@
  */
 void access_serve(struct rpc *rpc);
 
+/*
+ * Calls `next` if the user of an admitted request may perform rpc->op, and rejects the call
+ * otherwise. The operation is not executed. A handler that makes several changes uses this function
+ * before the first one, so that a denied request changes nothing.
+ */
+void access_require_op(struct rpc *rpc, rpc_next *next);
+
 #endif

@@ -3,6 +3,7 @@
  * receives its response when it reaches the front. Each candidate watches only its own key and its
  * predecessor's key, so releasing a lock wakes a single candidate.
  */
+#include "apid/v3/rpc/access.h"
 #include "apid/v3/services/services.h"
 #include "apid/v3/services/ticket.h"
 #include "apid/v3/services/wait_queue.h"
@@ -171,11 +172,18 @@ static void on_granted(struct rpc *rpc, const struct store_result *result)
     enqueue(rpc);
 }
 
-static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
+static void grant_lease(struct rpc *rpc, const struct store_result *result)
 {
     const struct ms_command grant = {.kind = MS_COMMAND_LEASE_GRANT,
                                      .lease.ttl_s =
                                          ms_lease_ttl(DEFAULT_TTL_S, rpc->v3->election_timeout_ms)};
+
+    (void)result;
+    rpc_propose(rpc, &grant, on_granted);
+}
+
+static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
+{
     struct candidate *candidate;
     struct ms_key_range keys;
 
@@ -189,7 +197,12 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     rpc->state = candidate;
     rpc->on_call_end = on_call_end;
     if (request->lease == 0) {
-        rpc_propose(rpc, &grant, on_granted);
+        /*
+         * Check the permissions first, so that a denied call leaves no lease behind. The call's key
+         * is not known yet, so ask about an operation that reads and writes the whole wait queue.
+         */
+        rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .flags = MS_OP_PREV_KV, .range = keys};
+        access_require_op(rpc, grant_lease);
     } else {
         enqueue(rpc);
     }
