@@ -176,8 +176,32 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
 
 /* ---- steps shared by all calls ---- */
 
-static void fail_with_status(const struct auth_call *call, enum store_status status)
+/*
+ * Counts and audits a password attempt whose client is not told the result. A cached password is
+ * accepted at once, so the wait alone can tell the client that its guess is wrong.
+ */
+static void record_incomplete_login(struct auth_call *call)
 {
+    const struct credentials *credentials = &call->credentials;
+    struct ms_audit_record record = {0};
+
+    call->is_recorded = true;
+    ms_metrics_add(call->auth->options.metrics, MS_METRIC_AUTH_FAILURES, 1);
+    if (call->origin == NULL) {
+        return;
+    }
+    if (credentials->kind == CREDENTIALS_PASSWORD) {
+        audit_set_user(call->origin, credentials->name.data, credentials->name.len_bytes);
+    }
+    ms_audit_set_outcome(&record, MS_AUDIT_DENIED, "login not completed");
+    audit_write(call->origin, &record);
+}
+
+static void fail_with_status(struct auth_call *call, enum store_status status)
+{
+    if (call->has_failed_password && !call->is_recorded) {
+        record_incomplete_login(call);
+    }
     call->done(call->ctx, &(struct store_result){.status = status});
 }
 
@@ -486,9 +510,15 @@ void auth_cancel(struct auth_call *call)
     if (call->pending != NULL) {
         store_cancel(call->pending);
         call->pending = NULL;
+        if (call->has_failed_password) {
+            record_incomplete_login(call);
+        }
     } else if (ms_queue_is_linked(&call->waiting)) {
         ms_queue_remove(&call->waiting);
         passwords_cancel(call->auth->passwords, &call->job);
+        if (call->resume != return_hash) {
+            record_incomplete_login(call);
+        }
     }
 }
 

@@ -42,6 +42,11 @@ struct auth_call {
     void *ctx;
     struct ms_instant deadline;
     struct http_exchange *exchange;
+    /*
+     * Used to record a password attempt that ends without a result, and may be NULL. For
+     * auth_login(), it must already contain the claimed user name.
+     */
+    struct audit_origin *origin;
     struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
     /*
      * If true, auth_admit() first waits until this member has applied all committed changes. It
@@ -50,6 +55,7 @@ struct auth_call {
     bool is_linearizable;
     /* the user's ID (see *user in auth_admit_now()); also set if the user lacks a permission */
     uint32_t user;
+    bool is_recorded; /* set if this module has recorded the call as a failed login */
     /* The remaining fields are private. */
     struct auth *auth;
     void (*resume)(struct auth_call *call); /* the step that follows the pending store call */
@@ -125,7 +131,10 @@ void auth_name_user(const struct auth *auth, uint32_t user, struct audit_origin 
 void auth_name_caller(const struct auth_call *call, const struct store_result *result,
                       struct audit_origin *origin);
 
-/* Cancels a call without running its callback. Does nothing if the call is not pending. */
+/*
+ * Cancels a call without running its callback. Does nothing if the call is not pending. A password
+ * that has not been accepted yet is counted and audited as a failed login.
+ */
 void auth_cancel(struct auth_call *call);
 
 /* Continues the calls that wait for a password hash. Call it once per event loop iteration. */

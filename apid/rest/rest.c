@@ -128,6 +128,7 @@ static void admit(struct call *call)
                            .ctx = admission,
                            .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms),
                            .exchange = call->exchange,
+                           .origin = call->origin,
                            .request = request,
                            .is_linearizable = is_linearizable};
     auth_admit(call->rest->auth, &admission->auth_call);

@@ -188,6 +188,63 @@ class Audit(ApiCase):
         self.call("auth/user/changepw", ROOT, name="root", password="new-secret")
         self.expect("json user=root UserChangePassword target_user=root ok")
 
+    def test_a_denied_lock_creates_no_lease(self):
+        self.start()
+        self.wait_until_users_are_supported()
+        self.call("auth/user/add", name="alice", password="alice-secret")
+        self.call("auth/role/add", name="app")
+        for name, access in ("r", "READ"), ("w", "WRITE"), ("rw", "READWRITE"):
+            self.call("auth/role/grant", name="app",
+                      perm={"permType": access, "key": b64(name + "/"), "range_end": b64(name + "0")})
+        self.call("auth/user/grant", user="alice", role="app")
+        self.enable()
+        self.take(9)
+        for path, method in ("lock/lock", "Lock"), ("election/campaign", "Campaign"):
+            for name in "r", "w":
+                self.call(path, ALICE, 403, name=b64(name))
+                self.expect(f"json user=alice {method} key={name}/ range_end={name}0 denied error=permission denied")
+        self.assertNotIn("leases", self.call("lease/leases", ALICE))
+        self.call("lock/lock", ALICE, name=b64("rw"))
+        self.assertEqual(len(self.call("lease/leases", ALICE)["leases"]), 1)
+
+    def begin_requests(self, count, method, path, body, **headers):
+        """Sends a request `count` times over HTTP/2. Returns the socket once apid has read them all."""
+        def frame(kind, flags, stream, payload):
+            return struct.pack(">IBI", len(payload) << 8 | kind, flags, stream) + payload
+
+        fields = {":method": method, ":scheme": "http", ":path": path, ":authority": self.node.url} | headers
+        block = b"".join(bytes([0, len(name), *name.encode(), len(value), *value.encode()])
+                         for name, value in fields.items())
+        requests = b"".join(frame(1, 4, 2 * i + 1, block) + frame(0, 1, 2 * i + 1, body) for i in range(count))
+        client = self.enterContext(socket.create_connection(self.node.url.split(":"), TIMEOUT_S))
+        client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + requests + frame(6, 0, 0, b"pingpong"))
+        received = b""
+        while b"pingpong" not in received:
+            received += client.recv(4096) or self.fail("apid closed the connection")
+        return client
+
+    def test_an_abandoned_password_guess_is_recorded(self):
+        self.start("--request-timeout=1m")
+        self.wait_until_users_are_supported()
+        # One guess against this hash takes about a second, so the last guesses are still waiting when they end.
+        self.call("auth/user/add", name="slow", hashedPassword=b64("$2b$14$" + "." * 53))
+        self.enable()
+        token = self.call("auth/authenticate", name="root", password="root-secret")["token"]
+        self.take(5)
+        count, basic = 30, "Basic " + b64("slow:wrong-secret")
+        clients = [self.begin_requests(count, "PUT", "/k", b"v", authorization=basic),
+                   self.begin_requests(count, "POST", "/v3/auth/authenticate", b'{"name":"slow","password":"wrong-secret"}')]
+        # A login begins with a linearizable read, which is complete when this later one is.
+        self.send("POST", "/v3/auth/status", "{}", Authorization=token)
+        self.open("POST", "/v3/kv/range", "{}", "slow:wrong-secret", 429, **{"Grpc-Timeout": "1m"})
+        for client in clients:
+            client.close()
+        lines = self.take(2 * count + 1)
+        self.assertEqual({(line["user"], line["outcome"]) for line in lines}, {("slow", "denied")})
+        self.assertEqual({line["operation"] for line in lines if line["error"] == "login not completed"},
+                         {"Put", "Authenticate", "Range"})
+        self.assertEqual(self.metric("metastore_auth_failures_total"), len(lines))
+
     def test_a_write_without_a_result_has_an_unknown_outcome(self):
         self.start("--request-timeout=1m")
         self.send("PUT", "/first", "v")

@@ -313,6 +313,7 @@ struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next)
     call->ctx = rpc;
     call->deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms);
     call->exchange = rpc->reply.exchange;
+    call->origin = rpc->origin;
     call->user = rpc->user;
     rpc->auth_call = call;
     rpc->next = next;

@@ -208,10 +208,8 @@ void v3_auth_user_change_password(struct rpc *rpc)
 static void on_login_done(void *ctx, const struct store_result *result)
 {
     struct rpc *rpc = ctx;
-    const struct v3_authenticate_request *request = rpc->request;
 
-    if (rpc->origin != NULL) {
-        audit_set_user(rpc->origin, request->name.data, request->name.len_bytes);
+    if (rpc->origin != NULL && !rpc->auth_call->is_recorded) {
         store_audit_request(rpc->origin, NULL, result);
     }
     if (result->status != STORE_OK || result->code != MS_RESULT_OK) {
@@ -229,6 +227,9 @@ void v3_auth_authenticate(struct rpc *rpc)
     struct auth_call *call = rpc_begin_auth_call(rpc, NULL);
 
     if (call != NULL) {
+        if (rpc->origin != NULL) {
+            audit_set_user(rpc->origin, request->name.data, request->name.len_bytes);
+        }
         call->done = on_login_done;
         auth_login(rpc->v3->auth, call, rpc_auth_bytes(request->name),
                    rpc_auth_bytes(request->password));
