@@ -62,9 +62,11 @@ static struct identity identify_token(struct auth *auth, const struct ms_auth *s
     struct ms_raft_status status;
     struct token token;
 
+    if (cached != NULL && !are_claims_current(state, cached)) {
+        return invalid;
+    }
     if (cached != NULL) {
-        return are_claims_current(state, cached) ? (struct identity){.user = cached->user}
-                                                 : invalid;
+        return (struct identity){.user = cached->user};
     }
     if (!token_parse(text, &token)) {
         return invalid;

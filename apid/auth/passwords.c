@@ -8,8 +8,7 @@
 #include "common/log.h"
 #include "common/work_thread.h"
 
-/* The sizes of the address groups that take turns on the thread, from the largest to the smallest.
- */
+/* The sizes of the address groups that take turns on the thread, largest first. */
 enum scope {
     SCOPE_NETWORK,
     SCOPE_SUBNET,

@@ -143,7 +143,8 @@ static pid_t read_holder(int fd)
     return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Locks the data directory. Workers inherit *out_fd, so that descriptor is read-only. */
+/* Locks the data directory. Workers inherit *out_fd, so that descriptor is read-only if possible.
+ */
 static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_err *err)
 {
     char text[32];
@@ -159,7 +160,10 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot open %s", node_dir, LOCK_NAME);
         goto out;
     }
-    if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+    if (flock(fd, LOCK_EX | LOCK_NB) != 0 &&
+        /* NFS grants an exclusive lock only on a writable descriptor. */
+        (errno != EBADF || dup3(write_fd, fd, O_CLOEXEC) < 0 ||
+         flock(fd, LOCK_EX | LOCK_NB) != 0)) {
         if (errno != EWOULDBLOCK) {
             rc = ms_err_set(err, MS_EIO, errno, "cannot lock data dir %s", node_dir);
             goto out;
