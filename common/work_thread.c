@@ -22,7 +22,9 @@ static void *thread_main(void *ctx)
 
     MS_THREAD_SET_NAME("work");
     /* On Linux, nice() affects only the calling thread. A failure is harmless. */
-    (void)!nice(THREAD_NICE);
+    if (work->has_low_priority) {
+        (void)!nice(THREAD_NICE);
+    }
     for (;;) {
         while (sem_wait(&work->wake) != 0) {
             assert(errno == EINTR);
@@ -56,8 +58,8 @@ static int create_thread(struct ms_work_thread *work)
     return code;
 }
 
-int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
-                        struct ms_err *err)
+static int init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
+                bool has_low_priority, struct ms_err *err)
 {
     int fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int code;
@@ -65,7 +67,8 @@ int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), voi
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create an eventfd for a background thread");
     }
-    *work = (struct ms_work_thread){.run = run, .ctx = ctx, .done_fd = fd};
+    *work = (struct ms_work_thread){
+        .run = run, .ctx = ctx, .done_fd = fd, .has_low_priority = has_low_priority};
     (void)sem_init(&work->wake, 0, 0);
     code = create_thread(work);
     if (code != 0) {
@@ -75,6 +78,18 @@ int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), voi
         return ms_err_set(err, MS_ENOMEM, code, "cannot start a background thread");
     }
     return MS_OK;
+}
+
+int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
+                        struct ms_err *err)
+{
+    return init(work, run, ctx, true, err);
+}
+
+int ms_work_thread_init_normal_priority(struct ms_work_thread *work, void (*run)(void *ctx),
+                                        void *ctx, struct ms_err *err)
+{
+    return init(work, run, ctx, false, err);
 }
 
 void ms_work_thread_fini(struct ms_work_thread *work)

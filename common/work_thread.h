@@ -24,6 +24,7 @@ struct ms_work_thread {
      * finished; used only by the thread that starts the jobs
      */
     bool busy;
+    bool has_low_priority;
     atomic_bool cancel; /* the job polls this flag and stops early if it is set */
     atomic_bool requested;
     /* semaphore that wakes the background thread when a job is requested or the thread must exit */
@@ -38,6 +39,13 @@ struct ms_work_thread {
  */
 int ms_work_thread_init(struct ms_work_thread *work, void (*run)(void *ctx), void *ctx,
                         struct ms_err *err);
+
+/*
+ * Like ms_work_thread_init(), but does not lower the thread's priority. Use it for work that must
+ * keep up with client requests even when all CPUs are busy.
+ */
+int ms_work_thread_init_normal_priority(struct ms_work_thread *work, void (*run)(void *ctx),
+                                        void *ctx, struct ms_err *err);
 
 /* Cancels any running job and joins the thread. Does nothing for a zeroed struct. */
 void ms_work_thread_fini(struct ms_work_thread *work);

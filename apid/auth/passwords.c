@@ -277,7 +277,8 @@ static bool create_thread(struct passwords *passwords)
 {
     struct ms_err err;
 
-    if (ms_work_thread_init(&passwords->thread, run_task, &passwords->task, &err) == MS_OK) {
+    if (ms_work_thread_init_normal_priority(&passwords->thread, run_task, &passwords->task, &err) ==
+        MS_OK) {
         passwords->watch = http_watch_create(passwords->loop, passwords->thread.done_fd,
                                              on_task_done, passwords, &err);
     }

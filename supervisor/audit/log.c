@@ -382,7 +382,7 @@ int audit_log_create(uv_loop_t *loop, const struct ms_config *config, struct ms_
     memcpy(log->job.path, config->audit_log, sizeof(log->job.path));
     rc = audit_file_open(&log->job.file, log->job.path, err);
     if (rc == MS_OK) {
-        rc = ms_work_thread_init(&log->thread, run_job, &log->job, err);
+        rc = ms_work_thread_init_normal_priority(&log->thread, run_job, &log->job, err);
     }
     if (rc == MS_OK && uv_poll_init(loop, &log->done, log->thread.done_fd) != 0) {
         rc = ms_err_set(err, MS_EIO, 0, "cannot monitor the thread that writes the audit log");
