@@ -265,8 +265,10 @@ Test(sandbox, the_wal_may_be_a_link_to_another_disk)
 Test(sandbox, a_large_request_needs_no_temporary_file)
 {
     const size_t len_bytes = 34 << 20;
-    char *body = calloc(1, len_bytes + 1);
+    char *body;
 
+    require_sandbox();
+    body = calloc(1, len_bytes + 1);
     memset(body, ' ', len_bytes);
     memcpy(body, "{\"key\":\"YQ==\"}", strlen("{\"key\":\"YQ==\"}"));
     node_start(&node, "--max-request-bytes", "32M", NULL);
