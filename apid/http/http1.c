@@ -528,7 +528,7 @@ static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
      * While a request is being handled, http_connection_phase() cannot be used. It assumes that
-     * nobody reads the socket during a request, which is not true in apid.
+     * the socket is not read during a request, which is not true in apid.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }

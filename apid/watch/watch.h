@@ -6,7 +6,7 @@
  * of raftd or storaged.
  *
  * A watch falls behind if it starts at an old revision or if its client reads slowly. Such a watch
- * is called unsynced. It catches up from history by itself and does not delay other watches.
+ * is called unsynced. It catches up by reading the history, without delaying other watches.
  *
  * A stream is one client connection and can have any number of watches. The API front end (REST or
  * etcd v3) allocates each struct watch_stream, and receives events through the callbacks in struct

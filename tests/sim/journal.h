@@ -4,7 +4,7 @@
  *
  * The rules match raftd's real log client. Each write is kept until it is durable. After storaged
  * restarts, the writes that are missing from its log are sent again. The commit index is written
- * together with entries or votes, and never causes a write by itself.
+ * together with entries or votes, and never triggers a write of its own.
  */
 #ifndef METASTORE_TESTS_SIM_JOURNAL_H
 #define METASTORE_TESTS_SIM_JOURNAL_H
