@@ -556,7 +556,7 @@ static size_t count_wrong(const struct watchers *watchers, const struct watcher 
     return wrong;
 }
 
-/* Writes a final key that marks the end of the history. */
+/* Writes a final key that marks the end of the clients' writes. */
 static void write_last(const struct watchers *watchers, size_t position)
 {
     const struct ms_instant end = ms_clock_add_ms(ms_clock_now(), VERIFY_MS);
@@ -572,9 +572,15 @@ static void write_last(const struct watchers *watchers, size_t position)
     connection_fini(&connection);
 }
 
+/* The final write is not always the last event, because a key with a TTL can expire after it. */
 static bool has_last(const struct watcher *all)
 {
-    return all->count > 0 && strcmp(all->events[all->count - 1].key, last_key) == 0;
+    for (size_t i = all->count; i > 0; i--) {
+        if (strcmp(all->events[i - 1].key, last_key) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool watchers_verify(struct watchers *watchers, size_t position)
@@ -604,7 +610,10 @@ bool watchers_verify(struct watchers *watchers, size_t position)
     for (size_t i = 0; i < WATCHERS; i++) {
         fini_watcher(watchers, &watchers->watchers[i]);
     }
-    wrong += !has_last(&all);
+    if (!has_last(&all)) {
+        (void)printf("the watch of all keys never saw the final write\n");
+        wrong++;
+    }
     fini_watcher(watchers, &all);
     return event_history_verify(&watchers->event_history) && wrong == 0;
 }
