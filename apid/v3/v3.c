@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "apid/rest/request.h"
-#include "apid/v3/codec/json.h"
-#include "apid/v3/codec/proto.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/rpc/streams.h"
 #include "apid/v3/services/services.h"
 #include "apid/v3/services/ticket.h"
+#include "common/v3/json.h"
+#include "common/v3/proto.h"
 
 static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_RANGE] = v3_kv_range,

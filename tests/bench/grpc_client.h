@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/codec/proto.h"
 #include "common/be.h"
+#include "common/v3/proto.h"
 #include "tests/bench/client.h"
 
 enum {

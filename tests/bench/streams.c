@@ -11,8 +11,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "apid/v3/codec/messages.h"
 #include "common/clock.h"
+#include "common/v3/messages.h"
 #include "tests/bench/grpc_client.h"
 
 enum {

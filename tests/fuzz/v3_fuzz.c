@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/codec/json.h"
-#include "apid/v3/codec/proto.h"
+#include "common/v3/json.h"
+#include "common/v3/proto.h"
 
 #define HEADER_BYTES 3
 

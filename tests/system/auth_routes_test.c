@@ -22,7 +22,7 @@ enum right {
 
 enum method_id {
 #define CALL(id, service, method, request, response, streaming, path, alias) ID_##id,
-#include "apid/v3/codec/calls.def"
+#include "common/v3/calls.def"
     METHOD_COUNT
 };
 
@@ -32,7 +32,7 @@ static const struct {
 } methods[] = {
 #define CALL(id, service, method, request, response, streaming, path, alias) \
     {"/" service "/" method, {path, alias}},
-#include "apid/v3/codec/calls.def"
+#include "common/v3/calls.def"
 };
 
 struct rpc_case {

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "apid/v3/codec/schema.h"
+#include "common/v3/schema.h"
 
 static const struct v3_file files[] = {
     {"kv.proto", "mvccpb", {NULL}},

@@ -7,8 +7,8 @@
 #ifndef METASTORE_APID_V3_CODEC_DESCRIPTOR_H
 #define METASTORE_APID_V3_CODEC_DESCRIPTOR_H
 
-#include "apid/v3/codec/arena.h"
-#include "apid/v3/codec/messages.h"
+#include "common/v3/arena.h"
+#include "common/v3/messages.h"
 
 struct v3_file {
     const char *name;

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/v3/codec/messages.h"
+#include "common/v3/messages.h"
 
 /*
  * Decompresses gzip data (RFC 1952), concatenating the contents if there are several gzip members.

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "apid/v3/codec/proto.h"
 #include "common/be.h"
+#include "common/v3/proto.h"
 
 /* The trailers are grpc-status, grpc-message and grpc-accept-encoding. */
 #define TRAILERS_MAX 3

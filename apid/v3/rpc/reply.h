@@ -17,8 +17,8 @@
 #include <stdbool.h>
 
 #include "apid/http/http.h"
-#include "apid/v3/codec/codec.h"
 #include "apid/v3/rpc/error.h"
+#include "common/v3/codec.h"
 
 /* Size of the prefix of every gRPC message: a compression flag and the length. */
 #define REPLY_FRAME_BYTES 5

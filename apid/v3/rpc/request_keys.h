@@ -5,8 +5,8 @@
 #ifndef METASTORE_APID_V3_RPC_REQUEST_KEYS_H
 #define METASTORE_APID_V3_RPC_REQUEST_KEYS_H
 
-#include "apid/v3/codec/codec.h"
 #include "common/kv/op.h"
+#include "common/v3/codec.h"
 
 /*
  * Returns the key range of a decoded request, which is empty if the method has none. For a Txn,

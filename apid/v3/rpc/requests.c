@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/codec/proto.h"
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/decompress.h"
 #include "apid/v3/rpc/streams.h"
 #include "common/be.h"
+#include "common/v3/proto.h"
 
 /*
  * Limit on the arena memory for decoding a request. A decoded request can be much larger than its

@@ -14,11 +14,11 @@
 
 #include "apid/http/http.h"
 #include "apid/store/store.h"
-#include "apid/v3/codec/arena.h"
-#include "apid/v3/codec/codec.h"
 #include "apid/v3/rpc/context.h"
 #include "apid/v3/rpc/error.h"
 #include "apid/v3/rpc/reply.h"
+#include "common/v3/arena.h"
+#include "common/v3/codec.h"
 
 struct rpc;
 

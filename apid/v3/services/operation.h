@@ -10,11 +10,11 @@
 #ifndef METASTORE_APID_V3_SERVICES_OPERATION_H
 #define METASTORE_APID_V3_SERVICES_OPERATION_H
 
-#include "apid/v3/codec/arena.h"
-#include "apid/v3/codec/messages.h"
 #include "apid/v3/rpc/error.h"
 #include "common/kv/op.h"
 #include "common/kv/result.h"
+#include "common/v3/arena.h"
+#include "common/v3/messages.h"
 
 /*
  * Converts a Range request to an operation that borrows from the request. Returns V3_ERROR_BAD_SORT

@@ -3,8 +3,8 @@
  * descriptors.
  */
 #include "apid/v3/codec/descriptor.h"
-#include "apid/v3/codec/proto.h"
 #include "apid/v3/services/services.h"
+#include "common/v3/proto.h"
 
 /* Maximum number of files in a response: one file and its dependencies. */
 #define FILES_MAX 4

@@ -4,9 +4,9 @@
  */
 #include "apid/v3/codec/descriptor.h"
 
-#include "apid/v3/codec/proto.h"
-#include "apid/v3/codec/schema.h"
-#include "tests/unit/apid/v3/codec/fixture.h"
+#include "common/v3/proto.h"
+#include "common/v3/schema.h"
+#include "tests/unit/common/v3/fixture.h"
 
 static const char *const names[] = {
     "kv.proto",

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "tests/unit/apid/v3/codec/fixture.h"
+#include "tests/unit/common/v3/fixture.h"
 
 Test(operation, negative_numbers_mean_what_they_do_in_etcd)
 {

@@ -1,4 +1,4 @@
-#include "apid/v3/codec/json_number.h"
+#include "common/v3/json_number.h"
 
 #include <stddef.h>
 

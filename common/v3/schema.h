@@ -2,14 +2,14 @@
  * Runtime descriptors that are generated from messages.def and calls.def. The codecs use the
  * message descriptors, and routing uses the call table.
  */
-#ifndef METASTORE_APID_V3_CODEC_SCHEMA_H
-#define METASTORE_APID_V3_CODEC_SCHEMA_H
+#ifndef METASTORE_COMMON_V3_SCHEMA_H
+#define METASTORE_COMMON_V3_SCHEMA_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/v3/codec/messages.h"
+#include "common/v3/messages.h"
 
 enum v3_kind {
     V3_INT64,
@@ -71,7 +71,7 @@ static inline bool v3_is_number(const struct v3_field *field)
 
 /* Declares a descriptor for each message, such as v3_put_request_type. */
 #define MESSAGE(c_name, name) extern const struct v3_type v3_##c_name##_type;
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 /* NULL-terminated lists of all message types and all enums. */
 extern const struct v3_type *const v3_types[];
@@ -91,7 +91,7 @@ const struct v3_field *v3_field_by_name(const struct v3_type *type, struct v3_sp
 /* One ID for each method in calls.def, such as V3_CALL_PUT. */
 enum v3_call_id {
 #define CALL(id, ...) V3_CALL_##id,
-#include "apid/v3/codec/calls.def"
+#include "common/v3/calls.def"
     V3_CALL_COUNT,
 };
 

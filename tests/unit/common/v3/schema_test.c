@@ -2,16 +2,16 @@
  * Tests that the protobuf descriptors match the message structs, and that request paths resolve to
  * the right gRPC methods.
  */
-#include "apid/v3/codec/schema.h"
+#include "common/v3/schema.h"
 
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "apid/v3/codec/arena.h"
+#include "common/v3/arena.h"
 
 static const struct v3_type *const types[] = {
 #define MESSAGE(c_name, name) &v3_##c_name##_type,
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 };
 
 static size_t value_bytes(const struct v3_field *field)

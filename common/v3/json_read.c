@@ -1,14 +1,14 @@
 /*
  * JSON decoder that implements https://protobuf.dev/programming-guides/json/.
  */
-#include "apid/v3/codec/json_read.h"
+#include "common/v3/json_read.h"
 
 #include <string.h>
 
-#include "apid/v3/codec/field.h"
-#include "apid/v3/codec/json_number.h"
 #include "common/base64.h"
 #include "common/json.h"
+#include "common/v3/field.h"
+#include "common/v3/json_number.h"
 
 struct reader {
     const uint8_t *start;

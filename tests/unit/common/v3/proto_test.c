@@ -1,9 +1,9 @@
 /*
  * Tests the protobuf codec against the output of protoc and against malformed input.
  */
-#include "apid/v3/codec/proto.h"
+#include "common/v3/proto.h"
 
-#include "tests/unit/apid/v3/codec/fixture.h"
+#include "tests/unit/common/v3/fixture.h"
 
 /*
  * protoc --encode=etcdserverpb.TxnRequest:

@@ -1,7 +1,7 @@
 /*
  * Tests that JSON integers are parsed exactly and that invalid numbers are rejected.
  */
-#include "apid/v3/codec/json_number.h"
+#include "common/v3/json_number.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /*
  * Arena allocator for the memory of one message, which is freed all at once.
  */
-#ifndef METASTORE_APID_V3_CODEC_ARENA_H
-#define METASTORE_APID_V3_CODEC_ARENA_H
+#ifndef METASTORE_COMMON_V3_ARENA_H
+#define METASTORE_COMMON_V3_ARENA_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,9 +1,9 @@
 /*
  * Tests that the JSON codec produces and accepts the same JSON as etcd's gateway.
  */
-#include "apid/v3/codec/json.h"
+#include "common/v3/json.h"
 
-#include "tests/unit/apid/v3/codec/fixture.h"
+#include "tests/unit/common/v3/fixture.h"
 
 Test(v3_json, zeros_are_left_out_and_long_numbers_are_strings)
 {

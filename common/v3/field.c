@@ -1,4 +1,4 @@
-#include "apid/v3/codec/field.h"
+#include "common/v3/field.h"
 
 void v3_number_set(const struct v3_field *field, void *value, uint64_t number)
 {

@@ -1,14 +1,14 @@
 /*
  * Helpers that decode messages from literals and compare their encodings, for either codec.
  */
-#ifndef METASTORE_TESTS_UNIT_APID_V3_CODEC_FIXTURE_H
-#define METASTORE_TESTS_UNIT_APID_V3_CODEC_FIXTURE_H
+#ifndef METASTORE_TESTS_UNIT_COMMON_V3_FIXTURE_H
+#define METASTORE_TESTS_UNIT_COMMON_V3_FIXTURE_H
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "apid/v3/codec/codec.h"
+#include "common/v3/codec.h"
 
 /* The arena never needs to be reset, because each test runs in its own process. */
 static struct v3_arena arena = {.limit_bytes = 1 << 20};

@@ -2,15 +2,15 @@
  * Reads and writes message fields through their descriptors. The protobuf and JSON codecs are both
  * built on these functions.
  */
-#ifndef METASTORE_APID_V3_CODEC_FIELD_H
-#define METASTORE_APID_V3_CODEC_FIELD_H
+#ifndef METASTORE_COMMON_V3_FIELD_H
+#define METASTORE_COMMON_V3_FIELD_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/v3/codec/arena.h"
-#include "apid/v3/codec/schema.h"
+#include "common/v3/arena.h"
+#include "common/v3/schema.h"
 
 /* ---- reading a message ---------------------------------------------------------------------- */
 

@@ -1,7 +1,7 @@
 /*
  * Generates the message descriptors and the call table by expanding messages.def and calls.def.
  */
-#include "apid/v3/codec/schema.h"
+#include "common/v3/schema.h"
 
 #include <string.h>
 
@@ -9,13 +9,13 @@
 #define ENUMERATION(c_name, text) static const char *const c_name##_names[] = {
 #define VALUE(prefix, name)       #name,
 #define END_ENUMERATION(c_name)   };
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 #define ENUMERATION(c_name, text)                                                       \
     static const struct v3_enumeration c_name##_enumeration = {                         \
         .name = (text), .names = c_name##_names,                                        \
         .count = sizeof(c_name##_names) / sizeof(c_name##_names[0])};
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 #define INT64         .kind = V3_INT64
 #define UINT64        .kind = V3_UINT64
@@ -45,7 +45,7 @@
     {.number = (count), .offset = offsetof(struct v3_##c_name, member), of,             \
      NAME(0, #member, 0), .is_case = true, .which_offset = offsetof(struct v3_##c_name, which)},
 #define END_MESSAGE(c_name) };
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 #define MESSAGE(c_name, text)                                                           \
     const struct v3_type v3_##c_name##_type = {                                         \
@@ -54,17 +54,17 @@
         .struct_bytes = sizeof(struct v3_##c_name),
 #define ONE_OF(text)        .one_of = #text,
 #define END_MESSAGE(c_name) };
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 const struct v3_type *const v3_types[] = {
 #define MESSAGE(c_name, text) &v3_##c_name##_type,
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
     NULL,
 };
 
 const struct v3_enumeration *const v3_enumerations[] = {
 #define ENUMERATION(c_name, text) &c_name##_enumeration,
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
     NULL,
 };
 
@@ -73,7 +73,7 @@ const struct v3_call v3_calls[V3_CALL_COUNT] = {
     {.id = V3_CALL_##id_, .streams = V3_STREAMS_##streams_,                             \
      .grpc_path = "/" service "/" name, .json_paths = {path, other_path},               \
      .request = &v3_##request_##_type, .response = &v3_##response_##_type},
-#include "apid/v3/codec/calls.def"
+#include "common/v3/calls.def"
 };
 /* clang-format on */
 

@@ -13,8 +13,8 @@
  * A zeroed struct is the empty message. A message owns no memory: its pointers refer to a request
  * or an arena.
  */
-#ifndef METASTORE_APID_V3_CODEC_MESSAGES_H
-#define METASTORE_APID_V3_CODEC_MESSAGES_H
+#ifndef METASTORE_COMMON_V3_MESSAGES_H
+#define METASTORE_COMMON_V3_MESSAGES_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -40,11 +40,11 @@ static inline struct v3_span v3_text(const char *text)
 #define ENUMERATION(c_name, name) enum v3_##c_name {
 #define VALUE(prefix, name)       V3_##prefix##_##name,
 #define END_ENUMERATION(c_name)   };
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 
 enum v3_which {
 #define CASE(c_name, number, tag, type, member) V3_##tag = (number),
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 };
 
 #define LIST_OF(type)   struct { type *items; size_t count; }
@@ -67,7 +67,7 @@ enum v3_which {
 #define CASE(c_name, number, tag, type, member)   type member;
 #define END_ONE_OF                       };
 #define END_MESSAGE(c_name)              };
-#include "apid/v3/codec/messages.def"
+#include "common/v3/messages.def"
 /* clang-format on */
 
 #undef LIST_OF

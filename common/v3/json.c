@@ -1,16 +1,16 @@
 /*
  * Encodes messages as JSON. The decoder is in json_read.c.
  */
-#include "apid/v3/codec/json.h"
+#include "common/v3/json.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "apid/v3/codec/field.h"
-#include "apid/v3/codec/json_read.h"
 #include "common/base64.h"
 #include "common/decimal.h"
 #include "common/json.h"
+#include "common/v3/field.h"
+#include "common/v3/json_read.h"
 
 /* Maximum length of a 64-bit integer with sign and quotes. Every enum name is shorter. */
 #define NUMBER_BYTES_MAX 22

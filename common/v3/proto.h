@@ -6,10 +6,10 @@
  * unpacked, and strings must be valid UTF-8. For this codec, max_encoded_bytes returns the exact
  * size.
  */
-#ifndef METASTORE_APID_V3_CODEC_PROTO_H
-#define METASTORE_APID_V3_CODEC_PROTO_H
+#ifndef METASTORE_COMMON_V3_PROTO_H
+#define METASTORE_COMMON_V3_PROTO_H
 
-#include "apid/v3/codec/codec.h"
+#include "common/v3/codec.h"
 
 extern const struct v3_codec v3_proto;
 

@@ -4,13 +4,13 @@
  * Messages are encoded backward, from the end of the buffer. A nested message is therefore written
  * before its length prefix, so its length never has to be computed in advance.
  */
-#include "apid/v3/codec/proto.h"
+#include "common/v3/proto.h"
 
 #include <assert.h>
 #include <string.h>
 
-#include "apid/v3/codec/field.h"
 #include "common/utf8.h"
+#include "common/v3/field.h"
 
 #define FIELD_NUMBER_MAX ((1U << 29) - 1)
 #define VARINT_BYTES_MAX 10

@@ -1,7 +1,7 @@
 /*
  * Tests the arena's size limit and the growth of lists.
  */
-#include "apid/v3/codec/arena.h"
+#include "common/v3/arena.h"
 
 #include <criterion/criterion.h>
 #include <stdint.h>

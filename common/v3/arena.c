@@ -1,4 +1,4 @@
-#include "apid/v3/codec/arena.h"
+#include "common/v3/arena.h"
 
 #include <stdalign.h>
 #include <stdlib.h>

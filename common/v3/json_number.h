@@ -4,13 +4,13 @@
  * The result is exact over the entire 64-bit range. Converting through `double` would lose
  * precision.
  */
-#ifndef METASTORE_APID_V3_CODEC_JSON_NUMBER_H
-#define METASTORE_APID_V3_CODEC_JSON_NUMBER_H
+#ifndef METASTORE_COMMON_V3_JSON_NUMBER_H
+#define METASTORE_COMMON_V3_JSON_NUMBER_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "apid/v3/codec/schema.h"
+#include "common/v3/schema.h"
 
 /* Returns true if `text` is a valid JSON number (RFC 8259 section 6). */
 bool v3_json_is_number(struct v3_span text);

@@ -1,10 +1,10 @@
 /*
  * Decodes JSON directly into message structs, without building a document tree.
  */
-#ifndef METASTORE_APID_V3_CODEC_JSON_READ_H
-#define METASTORE_APID_V3_CODEC_JSON_READ_H
+#ifndef METASTORE_COMMON_V3_JSON_READ_H
+#define METASTORE_COMMON_V3_JSON_READ_H
 
-#include "apid/v3/codec/codec.h"
+#include "common/v3/codec.h"
 
 /* Implements the decode function of struct v3_codec for JSON. */
 int v3_json_decode(const struct v3_type *type, struct v3_span *text, struct v3_arena *arena,

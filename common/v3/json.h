@@ -8,10 +8,10 @@
  * alphabets with or without padding, enums by number, and null for an unset field. It ignores
  * unknown fields.
  */
-#ifndef METASTORE_APID_V3_CODEC_JSON_H
-#define METASTORE_APID_V3_CODEC_JSON_H
+#ifndef METASTORE_COMMON_V3_JSON_H
+#define METASTORE_COMMON_V3_JSON_H
 
-#include "apid/v3/codec/codec.h"
+#include "common/v3/codec.h"
 
 extern const struct v3_codec v3_json;
 

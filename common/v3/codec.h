@@ -2,15 +2,15 @@
  * Common interface of the two message encodings (proto.h and json.h), which keeps the services
  * independent of the client's encoding.
  */
-#ifndef METASTORE_APID_V3_CODEC_CODEC_H
-#define METASTORE_APID_V3_CODEC_CODEC_H
+#ifndef METASTORE_COMMON_V3_CODEC_H
+#define METASTORE_COMMON_V3_CODEC_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "apid/v3/codec/arena.h"
-#include "apid/v3/codec/schema.h"
 #include "common/err.h"
+#include "common/v3/arena.h"
+#include "common/v3/schema.h"
 
 /* Maximum nesting depth of messages. Each nested transaction adds two levels. */
 #define V3_DEPTH_MAX 64
