@@ -47,6 +47,7 @@ struct line {
 static struct {
     const char *process;
     enum ms_log_format format;
+    bool copies_to_stdout;
     _Atomic int level;
     _Atomic uint64_t lost; /* number of dropped log lines that have not been reported yet */
 } log_state = {.process = "metastore", .format = MS_LOG_TEXT, .level = MS_LOG_INFO};
@@ -61,6 +62,11 @@ void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_lev
      * of a timestamp might try to read them.
      */
     tzset();
+}
+
+void ms_log_copy_to_stdout(void)
+{
+    log_state.copies_to_stdout = true;
 }
 
 void ms_log_set_level(enum ms_log_level level)
@@ -272,30 +278,37 @@ static void put_line_suffix(struct line *line)
 }
 
 /*
- * Returns true if standard error can accept a write without blocking. The write can still block
+ * Returns true if the descriptor can accept a write without blocking. The write can still block
  * briefly if another process fills the pipe after this check.
  *
  * Setting O_NONBLOCK is not an option, because the flag would affect every process that shares
  * standard error, including the user's shell.
  */
-static bool stderr_is_writable(void)
+static bool is_writable(int fd)
 {
-    struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
+    struct pollfd out = {.fd = fd, .events = POLLOUT};
 
-    /* if poll() fails, report standard error as writable and let the write fail instead */
+    /* if poll() fails, report the descriptor as writable and let the write fail instead */
     return poll(&out, 1, 0) != 0;
 }
 
-/* Formats and writes one line. Returns false, without writing, if the write would block. */
+/* Writes a line to fd. Returns false, without writing, if the write would block. */
+static bool send_line(int fd, const struct line *line)
+{
+    if (!is_writable(fd)) {
+        return false;
+    }
+    while (write(fd, line->bytes, line->used_bytes) < 0 && errno == EINTR) {
+    }
+    return true;
+}
+
+/* Formats and writes one line. Returns false if standard error could not take the line. */
 static bool write_line(enum ms_log_level level, const char *msg, const struct ms_log_field *fields,
                        size_t field_count)
 {
     struct line line;
-    ssize_t written;
 
-    if (!stderr_is_writable()) {
-        return false;
-    }
     line.used_bytes = 0;
     line.truncated = false;
     line.format = log_state.format;
@@ -304,9 +317,12 @@ static bool write_line(enum ms_log_level level, const char *msg, const struct ms
         put_field(&line, &fields[i]);
     }
     put_line_suffix(&line);
-    do {
-        written = write(STDERR_FILENO, line.bytes, line.used_bytes);
-    } while (written < 0 && errno == EINTR);
+    if (!send_line(STDERR_FILENO, &line)) {
+        return false;
+    }
+    if (log_state.copies_to_stdout) {
+        (void)send_line(STDOUT_FILENO, &line);
+    }
     return true;
 }
 

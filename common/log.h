@@ -56,6 +56,9 @@ struct ms_log_field {
  */
 void ms_log_init(const char *process, enum ms_log_format format, enum ms_log_level level);
 
+/* Makes the process write each line to standard output too. Call it before starting threads. */
+void ms_log_copy_to_stdout(void);
+
 /* Sets the minimum level that is logged. Thread-safe. */
 void ms_log_set_level(enum ms_log_level level);
 

@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/sandbox/paths.h"
 #include "common/sandbox/sandbox.h"
+#include "supervisor/datadir/wal_dir.h"
 
 #define DIR_MODE 0700
 
@@ -122,6 +123,13 @@ static int create_dirs(const char *node_dir, const struct privileges_user *user,
     return rc;
 }
 
+static int open_datadir(const struct ms_config *config, struct datadir *out, struct ms_err *err)
+{
+    const int rc = datadir_open(config, out, err);
+
+    return rc == MS_OK ? wal_dir_link(out, config, err) : rc;
+}
+
 int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err)
 {
@@ -132,11 +140,14 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
         rc = ms_sandbox_check_dir(config->node_dir, err);
     }
     if (rc != MS_OK || !user->must_switch) {
-        return rc == MS_OK ? datadir_open(config, out, err) : rc;
+        return rc == MS_OK ? open_datadir(config, out, err) : rc;
     }
     /* A change of user clears the parent-death signal, so privileges_drop() sets it again. */
     (void)prctl(PR_GET_PDEATHSIG, &user->parent_death_signal);
     rc = create_dirs(config->node_dir, user, err);
+    if (rc == MS_OK) {
+        rc = create_dirs(config->wal_dir, user, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
@@ -149,7 +160,7 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
                         "--user %s must own data dir %s and be able to enter its parents",
                         config->user, config->node_dir);
     } else {
-        rc = datadir_open(config, out, err);
+        rc = open_datadir(config, out, err);
     }
     (void)setfsuid(geteuid());
     (void)setfsgid(getegid());

@@ -1,6 +1,5 @@
 #include "supervisor/datadir/datadir.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -21,6 +20,7 @@
 #include "common/identity_file.h"
 #include "common/kv/memdb_dirs.h"
 #include "common/version.h"
+#include "supervisor/datadir/directories.h"
 #include "supervisor/worker/process.h"
 
 #define LOCK_NAME          "lock"
@@ -28,7 +28,6 @@
 #define IDENTITY_TEMP      "identity.new"
 #define IDENTITY_BYTES_MAX 512
 #define DATA_ID_DIGITS     16
-#define DIR_MODE           0700
 #define FILE_MODE          0600
 
 /*
@@ -51,59 +50,6 @@ struct identity {
     char raft_log[16];
     bool used;
 };
-
-/*
- * Syncs a directory. Does nothing if opening the directory fails with EACCES. This program can read
- * every directory that it creates, so an unreadable directory existed before and needs no sync.
- */
-int datadir_sync(const char *path, struct ms_err *err)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = MS_OK;
-
-    if (fd < 0 && errno == EACCES) {
-        return MS_OK;
-    }
-    if (fd < 0 || fsync(fd) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot sync directory %s", path);
-    }
-    ms_file_close(fd);
-    return rc;
-}
-
-static int make_dir(const char *path, struct ms_err *err)
-{
-    if (mkdir(path, DIR_MODE) != 0 && errno != EEXIST) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create data dir %s", path);
-    }
-    return MS_OK;
-}
-
-/* Calls visit for each ancestor directory of node_dir except "/", from the top down. */
-static int visit_parents(const char *node_dir, int (*visit)(const char *path, struct ms_err *err),
-                         struct ms_err *err)
-{
-    char path[MS_CONFIG_PATH_BYTES];
-    int rc = MS_OK;
-
-    assert(node_dir[0] == '/' && strlen(node_dir) < sizeof(path));
-    (void)snprintf(path, sizeof(path), "%s", node_dir);
-    for (char *p = path + 1; rc == MS_OK && *p != '\0'; p++) {
-        if (*p == '/') {
-            *p = '\0';
-            rc = visit(path, err);
-            *p = '/';
-        }
-    }
-    return rc;
-}
-
-static int make_with_parents(const char *node_dir, struct ms_err *err)
-{
-    int rc = visit_parents(node_dir, make_dir, err);
-
-    return rc == MS_OK ? make_dir(node_dir, err) : rc;
-}
 
 static void on_alarm(int signo)
 {
@@ -399,11 +345,8 @@ static int compare_identity(const struct identity *found, const struct ms_config
 static int make_identity(struct datadir *datadir, const struct ms_config *config,
                          struct ms_err *err)
 {
-    int rc = datadir_sync("/", err);
+    int rc = directories_sync_parents(config->node_dir, err);
 
-    if (rc == MS_OK) {
-        rc = visit_parents(config->node_dir, datadir_sync, err);
-    }
     if (rc == MS_OK) {
         rc = generate_data_id(&datadir->data_id, err);
     }
@@ -442,7 +385,7 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
     struct identity found;
     int rc;
 
-    rc = make_with_parents(config->node_dir, err);
+    rc = directories_create(config->node_dir, err);
     if (rc != MS_OK) {
         goto out;
     }
@@ -545,6 +488,21 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
     }
     *out = info;
     return MS_OK;
+}
+
+int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err)
+{
+    struct identity found;
+    const int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc;
+
+    if (dir_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", node_dir);
+    }
+    rc = load_identity(dir_fd, node_dir, &found, err);
+    (void)close(dir_fd);
+    out->lock_fd = -1;
+    return rc == MS_OK ? interpret_identity(&found, node_dir, out, err) : rc;
 }
 
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,

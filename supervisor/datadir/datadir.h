@@ -82,6 +82,9 @@ struct datadir_info {
  */
 int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_err *err);
 
+/* Like datadir_inspect(), but takes no lock, and therefore also works while a node is running. */
+int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err);
+
 /* Calls fsync on a directory to make its entries durable. Returns MS_EIO on failure. */
 int datadir_sync(const char *path, struct ms_err *err);
 

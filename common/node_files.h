@@ -1,0 +1,10 @@
+/*
+ * Names in a node's data directory that both the supervisor and storaged use.
+ */
+#ifndef METASTORE_COMMON_NODE_FILES_H
+#define METASTORE_COMMON_NODE_FILES_H
+
+#define MS_NODE_DIR_WAL       "wal"          /* the Raft log with --raft-log wal */
+#define MS_NODE_DIR_ROCKS_LOG "raft-rocksdb" /* the Raft log with --raft-log rocksdb */
+
+#endif

@@ -1,0 +1,74 @@
+#include "supervisor/datadir/directories.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "supervisor/datadir/datadir.h"
+
+#define DIR_MODE 0700
+
+/*
+ * Syncs a directory. Does nothing if opening the directory fails with EACCES. This program can read
+ * every directory that it creates, so an unreadable directory existed before and needs no sync.
+ */
+int datadir_sync(const char *path, struct ms_err *err)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc = MS_OK;
+
+    if (fd < 0 && errno == EACCES) {
+        return MS_OK;
+    }
+    if (fd < 0 || fsync(fd) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot sync directory %s", path);
+    }
+    ms_file_close(fd);
+    return rc;
+}
+
+static int make_dir(const char *path, struct ms_err *err)
+{
+    if (mkdir(path, DIR_MODE) != 0 && errno != EEXIST) {
+        return ms_err_set(err, MS_EIO, errno, "cannot create data dir %s", path);
+    }
+    return MS_OK;
+}
+
+/* Calls visit for each ancestor directory of dir except "/", from the top down. */
+static int visit_parents(const char *dir, int (*visit)(const char *path, struct ms_err *err),
+                         struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int rc = MS_OK;
+
+    assert(dir[0] == '/' && strlen(dir) < sizeof(path));
+    (void)snprintf(path, sizeof(path), "%s", dir);
+    for (char *p = path + 1; rc == MS_OK && *p != '\0'; p++) {
+        if (*p == '/') {
+            *p = '\0';
+            rc = visit(path, err);
+            *p = '/';
+        }
+    }
+    return rc;
+}
+
+int directories_create(const char *dir, struct ms_err *err)
+{
+    int rc = visit_parents(dir, make_dir, err);
+
+    return rc == MS_OK ? make_dir(dir, err) : rc;
+}
+
+int directories_sync_parents(const char *dir, struct ms_err *err)
+{
+    int rc = datadir_sync("/", err);
+
+    return rc == MS_OK ? visit_parents(dir, datadir_sync, err) : rc;
+}

@@ -1,0 +1,16 @@
+/*
+ * Creates a directory together with its ancestors, and makes them durable. Paths are absolute, and
+ * shorter than MS_CONFIG_PATH_BYTES.
+ */
+#ifndef METASTORE_SUPERVISOR_DATADIR_DIRECTORIES_H
+#define METASTORE_SUPERVISOR_DATADIR_DIRECTORIES_H
+
+#include "common/err.h"
+
+/* Creates dir and its ancestors, with mode 0700, unless they exist. Returns MS_EIO on failure. */
+int directories_create(const char *dir, struct ms_err *err);
+
+/* Syncs every ancestor of dir, so that dir survives a power failure. Returns MS_EIO on failure. */
+int directories_sync_parents(const char *dir, struct ms_err *err);
+
+#endif

@@ -1,0 +1,64 @@
+#include "supervisor/log_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/log.h"
+
+static int open_destination(const struct ms_config *config, const char *name, int *out_fd,
+                            struct ms_err *err)
+{
+    /* With --user, root opens a file that the user could have replaced with a symbolic link. */
+    const int no_follow = config->user[0] != '\0' ? O_NOFOLLOW : 0;
+
+    /* Duplicate the standard descriptors, because a socket cannot be opened through /dev. */
+    if (strcmp(name, "stderr") == 0 || strcmp(name, "/dev/stderr") == 0) {
+        *out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+    } else if (strcmp(name, "stdout") == 0 || strcmp(name, "/dev/stdout") == 0) {
+        *out_fd = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+    } else {
+        /* O_NONBLOCK keeps a FIFO without a reader from blocking the start. */
+        *out_fd = open(
+            name, O_WRONLY | O_CREAT | O_APPEND | O_NOCTTY | O_NONBLOCK | O_CLOEXEC | no_follow,
+            0640);
+    }
+    return *out_fd >= 0 ? MS_OK
+                        : ms_err_set(err, MS_EIO, errno, "option --log-file: cannot open %s", name);
+}
+
+int log_file_open(const struct ms_config *config, struct ms_err *err)
+{
+    char list[sizeof(config->log_file)];
+    char *second = list;
+    const char *first;
+    int first_fd = -1;
+    int second_fd = -1;
+    int rc;
+
+    if (config->log_file[0] == '\0') {
+        return MS_OK;
+    }
+    (void)snprintf(list, sizeof(list), "%s", config->log_file);
+    first = strsep(&second, ",");
+    if (second != NULL && strchr(second, ',') != NULL) {
+        return ms_err_set(err, MS_EUSAGE, 0, "option --log-file may list at most two destinations");
+    }
+    rc = open_destination(config, first, &first_fd, err);
+    if (rc == MS_OK && second != NULL) {
+        rc = open_destination(config, second, &second_fd, err);
+    }
+    if (rc == MS_OK && ((second != NULL && dup2(second_fd, STDOUT_FILENO) < 0) ||
+                        dup2(first_fd, STDERR_FILENO) < 0)) {
+        rc = ms_err_set(err, MS_EIO, errno, "option --log-file: cannot redirect the log");
+    }
+    if (rc == MS_OK && second != NULL) {
+        ms_log_copy_to_stdout();
+    }
+    ms_file_close(first_fd);
+    ms_file_close(second_fd);
+    return rc;
+}
