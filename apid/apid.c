@@ -111,6 +111,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     apid->rest.store = apid->store;
     apid->rest.watches = apid->watches;
     apid->v3 = (struct v3){
+        .http = apid->http,
         .store = apid->store,
         .watches = apid->watches,
         .auth = apid->auth,
@@ -122,6 +123,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .request_max = rest->body_max,
         .txn_ops_max = MS_TXN_OPS_DEFAULT,
         .decompressed_max = http->bodies_max,
+        .responses_max = http->responses_max,
     };
     v3_init(&apid->v3);
     console_init(&apid->console);

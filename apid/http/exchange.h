@@ -131,6 +131,13 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
+ * Turns a request whose state came from http_attach() into a call with a streamed response. Later
+ * requests on the same connection then no longer wait for this response. The on_body and on_gone
+ * callbacks in `events` are not used.
+ */
+void http_stream_response(struct http_exchange *exchange, const struct http_stream_events *events);
+
+/*
  * Usage thresholds above which a connection accepts no new long-lived call. The values are eighths
  * of the connection's stream and memory limits. For example, a new watch is accepted only while
  * usage is below 6/8 of the limits. The remainder is kept for more urgent calls.

@@ -397,6 +397,7 @@ const struct http_protocol http2_protocol = {
     .send = http2_send,
     .end = http2_end,
     .set_retained_bytes = http2_set_retained_bytes,
+    .stream_response = http2_stream_response,
     .admit = http2_admit,
     .is_idle = is_idle,
     .close = close_connection,

@@ -203,6 +203,14 @@ void http2_respond(struct http_exchange *exchange, const struct response *respon
     submit(stream, response, has_content_length ? (ssize_t)response->body_bytes : -1, has_body);
 }
 
+void http2_stream_response(struct http_exchange *exchange)
+{
+    struct http2_stream *stream = (struct http2_stream *)exchange;
+
+    http2_clear_pending(stream);
+    http2_schedule_flush(stream->connection);
+}
+
 static void resume(struct http2_stream *stream)
 {
     /*

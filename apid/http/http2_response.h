@@ -16,4 +16,7 @@ void http2_send(struct http_exchange *exchange, const struct response *headers,
 /* Implements http_end() for HTTP/2. */
 void http2_end(struct http_exchange *exchange, const struct response *end);
 
+/* Implements http_stream_response(). */
+void http2_stream_response(struct http_exchange *exchange);
+
 #endif

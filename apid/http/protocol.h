@@ -63,6 +63,8 @@ struct http_protocol {
                  struct http_chunk *chunk, size_t len_bytes);
     /* Implements http_end(). */
     void (*end)(struct http_exchange *exchange, const struct response *end);
+    /* Implements http_stream_response(). NULL if a response never delays other requests. */
+    void (*stream_response)(struct http_exchange *exchange);
     /* Implements http_set_retained_bytes(). NULL if request bodies are never streamed. */
     void (*set_retained_bytes)(struct http_exchange *exchange, size_t retained_bytes);
     /*

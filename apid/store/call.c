@@ -68,6 +68,9 @@ void call_reject_halted(const struct store_call *call)
 
 void store_cancel(struct store_call *call)
 {
+    if (call->kind->cancel != NULL) {
+        call->kind->cancel(call);
+    }
     call_audit(call, NULL);
     call_unlink(call);
 }

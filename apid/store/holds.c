@@ -3,8 +3,8 @@
  * revision in this way is called a hold.
  *
  * A pending read holds its revision until the read ends. After returning a page, a paginated read
- * holds its revision for HOLDS_PAGE_SECONDS, because the client might ask for the next page.
- * apid/watch/hold.c computes the hold for watches.
+ * holds its revision for HOLDS_PAGE_SECONDS, because the client might ask for the next page. A
+ * cursor holds its revision until it is closed. apid/watch/hold.c computes the hold for watches.
  */
 #include "apid/store/private.h"
 
@@ -85,19 +85,27 @@ void holds_on_read(struct store *store, const struct store_read_request *req)
     store->holds.reads = MIN(store->holds.reads, page->revision);
 }
 
+void holds_add(struct store *store, struct store_hold *hold, uint64_t revision)
+{
+    if (!ms_queue_is_linked(&hold->node)) {
+        hold->revision = revision;
+        ms_queue_append(&store->holds.pending, &hold->node);
+    }
+    hold->revision = MIN(hold->revision, revision);
+    store->holds.reads = MIN(store->holds.reads, revision);
+}
+
 void holds_add_pending(struct store *store, struct store_read_request *req)
 {
     if (req->op != NULL && !read_is_single_key(req)) {
-        req->held_revision = oldest_revision(store, req->op);
-        ms_queue_append(&store->holds.pending, &req->hold_node);
-        store->holds.reads = MIN(store->holds.reads, req->held_revision);
+        holds_add(store, &req->hold, oldest_revision(store, req->op));
     }
 }
 
-void holds_remove_pending(struct store_read_request *req)
+void holds_remove(struct store_hold *hold)
 {
-    if (ms_queue_is_linked(&req->hold_node)) {
-        ms_queue_remove(&req->hold_node);
+    if (ms_queue_is_linked(&hold->node)) {
+        ms_queue_remove(&hold->node);
     }
 }
 
@@ -118,8 +126,8 @@ void holds_pump(struct store *store, struct ms_instant now)
                 holds->reads = MIN(holds->reads, holds->pages[i].revision);
             }
         }
-        MS_QUEUE_FOR_EACH(req, &holds->pending, struct store_read_request, hold_node) {
-            holds->reads = MIN(holds->reads, req->held_revision);
+        MS_QUEUE_FOR_EACH(hold, &holds->pending, struct store_hold, node) {
+            holds->reads = MIN(holds->reads, hold->revision);
         }
     }
     ms_metrics_set_history_hold(store->options.metrics, MIN(holds->reads, holds->watches));

@@ -4,6 +4,7 @@
  *   store.c        lifecycle, health, and the work of each event loop iteration
  *   links.c        messages from raftd and storaged, and their restarts
  *   proposals.c    proposes commands, and resends those that may have been lost
+ *   cursor.c       reads large ranges in pages
  *   reads.c        decides when and where each read runs
  *   holds.c        publishes the oldest revision that readers need
  *   view.c         reads the memory engine directly
@@ -62,7 +63,7 @@ struct page_hold {
  */
 struct holds {
     struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
-    struct ms_queue pending; /* pending reads that may take several steps */
+    struct ms_queue pending; /* holds of cursors, and of reads that may take several steps */
     /* no read in `pages` or `pending` needs a revision older than this */
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
@@ -157,6 +158,8 @@ struct store_call_kind {
      * others.
      */
     bool (*outlasts_halt)(const struct store_call *call);
+    /* Optional. Runs before `detach` if the caller cancels the call. */
+    void (*cancel)(struct store_call *call);
     /* Optional. Records the end of a call that has an origin. `result` is NULL if it is canceled.
      */
     void (*audit)(const struct store_call *call, const struct store_result *result);
@@ -351,15 +354,16 @@ void holds_init(struct store *store);
 void holds_on_read(struct store *store, const struct store_read_request *req);
 
 /*
- * Protects the revision of a pending read from automatic compaction until holds_remove_pending().
+ * Protects `revision` from automatic compaction until holds_remove(). If the hold already protects
+ * an older revision, it keeps that one.
  */
+void holds_add(struct store *store, struct store_hold *hold, uint64_t revision);
+
+/* Protects the revision of a pending read from automatic compaction until holds_remove(). */
 void holds_add_pending(struct store *store, struct store_read_request *req);
 
-/*
- * Stops protecting the revision of a pending read from compaction. Does nothing if the revision is
- * not protected.
- */
-void holds_remove_pending(struct store_read_request *req);
+/* Stops protecting a revision from compaction. Does nothing if the hold protects no revision. */
+void holds_remove(struct store_hold *hold);
 
 /*
  * Publishes the oldest revision that readers still need, so that automatic compaction keeps it.
@@ -377,6 +381,15 @@ void remote_start(struct store *store, struct store_read_request *req);
 
 /* Sends unsent read requests to storaged until the IPC ring buffer is full. */
 void remote_send(struct store *store);
+
+/* Returns true if storaged has everything that it needs to run this read, which scans a range. */
+bool remote_is_scanning(const struct store *store, const struct store_read_request *req);
+
+/*
+ * Asks storaged to drop a canceled read that has no deadline. If the IPC ring buffer is full, the
+ * read runs to its end instead, and its result is ignored.
+ */
+void remote_cancel(struct store *store, const struct store_read_request *req);
 
 /* Fails the pending read with this request id, if there is one, with STORE_BUSY. */
 void remote_fail_busy(struct store *store, uint64_t request);

@@ -8,7 +8,7 @@ bool read_is_single_key(const struct store_read_request *req)
     const struct ms_op *op = req->op;
 
     return op != NULL && op->kind == MS_OP_RANGE && ms_key_range_is_single(&op->range) &&
-           op->flags == 0 && !ms_range_filter_is_set(&op->get.filter);
+           op->flags == 0 && op->read.is_outline == 0 && !ms_range_filter_is_set(&op->get.filter);
 }
 
 void read_result_finish(const struct store_read_request *req, enum ms_result_code code,

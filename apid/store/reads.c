@@ -173,13 +173,30 @@ static void detach(struct store_call *call)
     if (ms_queue_is_linked(&req->gate.node)) {
         barrier_remove(&req->gate);
     }
-    holds_remove_pending(req);
+    holds_remove(&req->hold);
     end_steps(call->store, req);
     remote_detach(call->store, req);
 }
 
-static const struct store_call_kind reads_kind = {.timeout_status = STORE_READ_TIMEOUT,
-                                                  .detach = detach};
+static bool extend(struct store_call *call, struct ms_instant now)
+{
+    const struct store_read_request *req = (struct store_read_request *)call;
+
+    if (!req->has_no_scan_deadline ||
+        (req->steps == NULL && !remote_is_scanning(call->store, req))) {
+        return false;
+    }
+    call_extend(call, ms_clock_add_ms(now, call->store->options.index_timeout_ms + 1));
+    return true;
+}
+
+static void cancel(struct store_call *call)
+{
+    remote_cancel(call->store, (struct store_read_request *)call);
+}
+
+static const struct store_call_kind reads_kind = {
+    .timeout_status = STORE_READ_TIMEOUT, .detach = detach, .extend = extend, .cancel = cancel};
 
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,
                                raft_index *index)

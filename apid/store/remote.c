@@ -46,6 +46,8 @@ static int send_op(struct ms_link *link, struct ms_store_read *body, const struc
 
     body->kind = MS_STORE_READ_OP;
     body->op.page_bytes = op->kind == MS_OP_RANGE ? op->get.page_bytes : 0;
+    body->op.bytes_max = op->read.bytes_max;
+    body->op.is_outline = op->read.is_outline;
     rc = ms_link_begin_payload(link, MS_IPC_STORE_READ, body, ms_op_encoded_bytes(op), &payload);
     if (rc == MS_OK) {
         ms_op_encode(op, payload);
@@ -82,7 +84,8 @@ static int send_read(struct ms_link *link, const struct store_read_request *req)
 {
     struct ms_store_read body = {.request = req->inflight.seq,
                                  .index = req->gate.index,
-                                 .deadline_ns = req->call.deadline.ns,
+                                 .deadline_ns =
+                                     req->has_no_scan_deadline ? 0 : req->call.deadline.ns,
                                  .events = {0}};
 
     if (req->op != NULL) {
@@ -116,9 +119,42 @@ void remote_send(struct store *store)
     }
 }
 
-void remote_start(struct store *store, struct store_read_request *req)
+/* Returns true if the read might scan many keys. */
+static bool may_scan(const struct store_read_request *req)
 {
     const struct ms_op *op = req->op;
+
+    return op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range));
+}
+
+/* Returns true if a read that might scan many keys has been sent to storaged. */
+static bool is_sent_scan(const struct store_read_request *req)
+{
+    return req->inflight.seq != 0 && req->inflight.sent && !req->is_barrier_only && may_scan(req);
+}
+
+bool remote_is_scanning(const struct store *store, const struct store_read_request *req)
+{
+    return is_sent_scan(req) &&
+           req->gate.index <= ms_metrics_peek(ms_metrics_page_of(store->options.metrics),
+                                              MS_ROLE_STORAGED, 0, MS_METRIC_STORE_APPLIED);
+}
+
+void remote_cancel(struct store *store, const struct store_read_request *req)
+{
+    if (req->has_no_scan_deadline && is_sent_scan(req)) {
+        const struct ms_store_read body = {
+            .request = req->inflight.seq, .index = req->gate.index, .kind = MS_STORE_READ_CANCEL};
+        const int rc = ms_link_send(&store->storaged.link, MS_IPC_STORE_READ, &body);
+
+        if (rc != MS_OK) {
+            worker_link_on_send_error(&store->storaged, rc);
+        }
+    }
+}
+
+void remote_start(struct store *store, struct store_read_request *req)
+{
     struct store_result denial;
 
     /*
@@ -127,7 +163,7 @@ void remote_start(struct store *store, struct store_read_request *req)
      * permission.
      */
     req->is_barrier_only = read_is_barrier(req) || !access_permits_op(store, req, &denial);
-    if (op != NULL && (op->kind != MS_OP_RANGE || !ms_key_range_is_single(&op->range))) {
+    if (may_scan(req)) {
         call_extend(&req->call, req->scan_deadline);
     }
     /* cannot fail: the table has space for the maximum number of pending store calls */

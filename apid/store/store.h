@@ -166,6 +166,12 @@ struct store_history {
     ms_event_emit *emit;
 };
 
+/* Protects a revision from automatic compaction. A zeroed struct protects nothing. */
+struct store_hold {
+    struct ms_queue_node node;
+    uint64_t revision; /* valid only while `node` is in a queue */
+};
+
 /* State of a large read that apid splits into steps, one per event loop iteration. */
 struct store_steps;
 
@@ -195,6 +201,8 @@ struct store_read_request {
      * later of the two deadlines applies.
      */
     struct ms_instant scan_deadline;
+    /* if true, the deadline is extended for as long as the read is scanning keys */
+    bool has_no_scan_deadline;
     /* if true, read the local state, which can be stale; if false, the read is linearizable */
     bool serializable;
     /* if true, the result of a single-key lookup includes the store revision */
@@ -205,12 +213,7 @@ struct store_read_request {
     struct barrier_read gate;
     struct inflight_op inflight;
     struct store_steps *steps;
-    struct ms_queue_node hold_node;
-    /*
-     * revision that this read protects from automatic compaction; valid only while hold_node is in
-     * a queue
-     */
-    uint64_t held_revision;
+    struct store_hold hold;
 };
 
 /* Starts a read. The done callback may run before this function returns. */

@@ -8,6 +8,7 @@
 #include "apid/rest/request.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/rpc/streams.h"
+#include "apid/v3/services/pager.h"
 #include "apid/v3/services/services.h"
 #include "apid/v3/services/ticket.h"
 #include "common/v3/json.h"
@@ -15,6 +16,7 @@
 
 static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_RANGE] = v3_kv_range,
+    [V3_CALL_RANGE_STREAM] = v3_kv_range_stream,
     [V3_CALL_PUT] = v3_kv_put,
     [V3_CALL_DELETE_RANGE] = v3_kv_delete_range,
     [V3_CALL_TXN] = v3_kv_txn,
@@ -74,6 +76,8 @@ void v3_init(struct v3 *v3)
     ms_queue_init(&v3->decompress_waiters);
     ms_queue_init(&v3->yielded);
     ms_queue_init(&v3->abandoned_tickets);
+    ms_queue_init(&v3->pagers.waiting);
+    ms_metrics_set(v3->metrics, MS_METRIC_API_LARGE_READS, 0);
 }
 
 void v3_fini(struct v3 *v3)
@@ -91,11 +95,13 @@ void v3_pump(struct v3 *v3, struct ms_instant now)
     requests_resume(v3);
     streams_poll(v3, now);
     tickets_pump(v3, now);
+    pagers_pump(v3);
 }
 
 int v3_next_due_ms(const struct v3 *v3, struct ms_instant now)
 {
-    return ms_queue_is_empty(&v3->decompress_waiters) && ms_queue_is_empty(&v3->yielded)
+    return ms_queue_is_empty(&v3->decompress_waiters) && ms_queue_is_empty(&v3->yielded) &&
+                   !pagers_are_due(v3)
                ? streams_next_due_ms(v3, now)
                : 0;
 }

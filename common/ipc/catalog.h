@@ -686,6 +686,11 @@ enum ms_store_read_kind {
     MS_STORE_READ_EVENTS = 2,
     /* The request has no payload. The response has lease information (common/ipc/lease_info.h). */
     MS_STORE_READ_LEASES = 3,
+    /*
+     * Drops the large read that has the same request id, if it is still running. The request has no
+     * payload and gets no response.
+     */
+    MS_STORE_READ_CANCEL = 4,
 };
 
 /* STORE_READ: performs any read that STORE_GET does not cover. The response is STORE_RESULT. */
@@ -702,6 +707,9 @@ struct ms_store_read {
              * encoded operation in the payload
              */
             uint64_t page_bytes;
+            /* the fields of struct ms_read_options, which the payload does not hold either */
+            uint32_t bytes_max;
+            uint32_t is_outline;
         } op;
         struct {
             uint64_t from_revision;

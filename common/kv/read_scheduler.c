@@ -23,6 +23,20 @@ static size_t result_bytes_max(const struct ms_read_scheduler *scheduler)
     return scheduler->result_bytes_max != 0 ? scheduler->result_bytes_max : MS_READ_BODY_MAX;
 }
 
+/* Empties `writer`, and prepares `op_reader` to write the result of `op` to it. */
+static void begin_op(struct ms_read_scheduler *scheduler, struct ms_op_reader *op_reader,
+                     const struct ms_op *op, struct ms_result_writer *writer)
+{
+    writer->used = 0;
+    writer->limit = result_bytes_max(scheduler);
+    ms_op_reader_init(op_reader, op, writer);
+    op_reader->counts = &scheduler->counts;
+    op_reader->is_outline = op->read.is_outline != 0;
+    if (op->read.bytes_max != 0 && op->read.bytes_max < writer->limit) {
+        writer->limit = op->read.bytes_max;
+    }
+}
+
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,
                           enum ms_result_code *code, size_t *cost_bytes)
@@ -30,20 +44,16 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
     const size_t allowed_bytes = scheduler->count < BUSY_QUEUE_LENGTH ? TRY_BYTES : BUSY_TRY_BYTES;
     struct ms_incremental_scan scan;
     struct ms_kv_reader step_reader;
+    struct ms_op_reader op_reader;
     int rc;
 
-    writer->used = 0;
-    writer->limit = result_bytes_max(scheduler);
+    begin_op(scheduler, &op_reader, op, writer);
     ms_incremental_scan_init(&scan);
     rc = ms_incremental_scan_begin(&scan, reader, allowed_bytes, &step_reader);
     if (rc == MS_OK) {
-        struct ms_op_reader op_reader;
-
-        ms_op_reader_init(&op_reader, op, writer);
-        op_reader.counts = &scheduler->counts;
         rc = ms_op_reader_run(&op_reader, &step_reader, code);
-        ms_op_reader_fini(&op_reader);
     }
+    ms_op_reader_fini(&op_reader);
     *cost_bytes += scan.cost_bytes;
     return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
 }
@@ -51,9 +61,7 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
 static void restart_read(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                          const struct ms_op *op)
 {
-    read->result.used = 0;
-    ms_op_reader_init(&read->op_reader, op, &read->result);
-    read->op_reader.counts = &scheduler->counts;
+    begin_op(scheduler, &read->op_reader, op, &read->result);
     ms_incremental_scan_init(&read->scan);
 }
 
@@ -64,7 +72,7 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
         ms_queue_init(&scheduler->by_age);
         ms_queue_init(&scheduler->round_robin);
     }
-    *read = (struct ms_long_read){.result.limit = result_bytes_max(scheduler)};
+    *read = (struct ms_long_read){0};
     restart_read(scheduler, read, op);
     ms_queue_append(&scheduler->by_age, &read->age_node);
     ms_queue_append(&scheduler->round_robin, &read->round_robin_node);

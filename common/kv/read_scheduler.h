@@ -31,8 +31,8 @@ struct ms_long_read {
     struct ms_result_writer result;
     /* the read's result code, valid once the read is done; see ms_op_read() */
     enum ms_result_code code;
+    struct ms_queue_node age_node; /* node in the scheduler's by_age queue, which lists all reads */
     /* The remaining fields are private to the scheduler. */
-    struct ms_queue_node age_node;
     struct ms_queue_node round_robin_node;
     size_t held_bytes;
     struct ms_op_reader op_reader;

@@ -51,6 +51,8 @@ struct rpc_case {
 static const struct rpc_case rpc_cases[] = {
     {ID_RANGE, READ, "{'key':</t>}", "\012\002/t", NULL},
     {ID_RANGE, ROOT, "{'key':</t>,'range_end':</v>}", "\012\002/t\022\002/v", NULL},
+    {ID_RANGE_STREAM, READ, NULL, "\012\002/t", NULL},
+    {ID_RANGE_STREAM, ROOT, NULL, "\012\002/t\022\002/v", NULL},
     {ID_PUT, WRITE, "{'key':</t>}", "\012\002/t", NULL},
     {ID_PUT, BOTH, "{'key':</t>,'prev_kv':true}", "\012\002/t\040\001", NULL},
     {ID_DELETE_RANGE, WRITE, "{'key':</tx>}", "\012\003/tx", NULL},

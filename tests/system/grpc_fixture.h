@@ -5,6 +5,8 @@
 #ifndef METASTORE_TESTS_SYSTEM_GRPC_FIXTURE_H
 #define METASTORE_TESTS_SYSTEM_GRPC_FIXTURE_H
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -15,7 +17,7 @@
 
 enum {
     GRPC_FRAME_BYTES = 5, /* Message prefix: the compression flag and the length. */
-    GRPC_MESSAGE_BYTES = 256
+    GRPC_MESSAGE_BYTES = 4096
 };
 
 /* ---- messages -------------------------------------------------------------------------------- */
@@ -126,6 +128,7 @@ struct grpc_call {
     bool is_last;
     uint8_t response[4 * GRPC_MESSAGE_BYTES];
     size_t response_bytes;
+    FILE *sink; /* If not NULL, the response is written to this stream instead of `response`. */
     bool is_closed;
     char status[8]; /* Value of grpc-status, or "" if no trailers have arrived. */
     char text[128];
@@ -186,6 +189,10 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
 
     (void)flags;
     (void)ctx;
+    if (call->sink != NULL) {
+        return fwrite(data, 1, len_bytes, call->sink) == len_bytes ? 0
+                                                                   : NGHTTP2_ERR_CALLBACK_FAILURE;
+    }
     cr_assert_leq(call->response_bytes + len_bytes, sizeof(call->response));
     memcpy(call->response + call->response_bytes, data, len_bytes);
     call->response_bytes += len_bytes;
@@ -210,6 +217,8 @@ static inline void grpc_connect(struct grpc_client *grpc)
 
     grpc->authorization = NULL;
     grpc->fd = http_raw_connect(node.port);
+    /* Send window updates at once, as real clients do. */
+    cr_assert_eq(setsockopt(grpc->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)), 0);
     cr_assert_eq(nghttp2_session_callbacks_new(&callbacks), 0);
     nghttp2_session_callbacks_set_send_callback(callbacks, grpc_on_send);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, grpc_on_header);

@@ -27,6 +27,7 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_REFLECT_ALPHA] = {.is_public = true},
 
     [V3_CALL_RANGE] = {MS_NEED_ANY_USER},
+    [V3_CALL_RANGE_STREAM] = {MS_NEED_ANY_USER},
     [V3_CALL_PUT] = {MS_NEED_ANY_USER},
     [V3_CALL_DELETE_RANGE] = {MS_NEED_ANY_USER},
     [V3_CALL_TXN] = {MS_NEED_ANY_USER},

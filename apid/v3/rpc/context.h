@@ -16,6 +16,7 @@
 #include "common/ipc/status_page.h"
 #include "common/queue.h"
 
+struct http_server;
 struct rpc_frame;
 struct ticket_table;
 
@@ -26,6 +27,7 @@ struct ticket_table;
 #define V3_GRANTED_SLOTS 1024
 
 struct v3 {
+    struct http_server *http;
     struct store *store;
     struct watch_hub *watches;
     struct auth *auth;
@@ -38,6 +40,7 @@ struct v3 {
     size_t txn_ops_max; /* --max-txn-ops */
     /* Limit on the total decompressed size of the requests in progress (decompressed_bytes). */
     size_t decompressed_max;
+    size_t responses_max;                   /* Limit on the total size of unsent responses. */
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
@@ -69,6 +72,13 @@ struct v3 {
     struct ms_queue decompress_waiters;
     size_t decompressed_in_iteration;
     size_t decompressed_bytes; /* Total decompressed size of the requests in progress. */
+    /* The calls that send a large read result in pages; see apid/v3/services/pager.h. */
+    struct {
+        size_t count;
+        struct ms_queue waiting; /* Calls that wait for their turn to produce a page. */
+        size_t reading;          /* Number of pages that are being read. */
+        size_t order_bytes;      /* Memory for the keys of sorted ranges, at most responses_max. */
+    } pagers;
     /*
      * Tickets of Lock and Campaign calls that have ended. Each such call wrote a key to wait for
      * the lock. Its ticket tracks that key, which might still have to be deleted.

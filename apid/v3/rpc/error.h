@@ -43,6 +43,10 @@ enum v3_code {
     X(KEY_TOO_LONG, INVALID_ARGUMENT, "etcdserver: key is longer than 8192 bytes")                  \
     X(TOO_LARGE, INVALID_ARGUMENT, "etcdserver: request is too large")                             \
     X(RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: response is too large; use a limit")    \
+    X(GRPC_RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED,                                                 \
+      "etcdserver: response is too large for one gRPC message (2 GiB); use a limit or RangeStream") \
+    X(STREAM_SORT, UNIMPLEMENTED, "RangeStream does not support custom sort orders")               \
+    X(STREAM_FILTER, UNIMPLEMENTED, "RangeStream does not support revision filters")               \
     X(COMPACTED, OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted")           \
     X(FUTURE_REVISION, OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision")   \
     X(NO_SPACE, RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")                   \

@@ -52,6 +52,7 @@ struct ms_key_range request_keys_of(enum v3_call_id method, const void *request)
 {
     switch (method) {
     case V3_CALL_RANGE:
+    case V3_CALL_RANGE_STREAM:
         return range_of(FIELD_OF(range_request, key), FIELD_OF(range_request, range_end));
     case V3_CALL_PUT:
         return range_of(FIELD_OF(put_request, key), no_end);

@@ -255,16 +255,23 @@ void rpc_done(struct rpc *rpc)
     rpc_process_requests(rpc);
 }
 
-void rpc_respond(struct rpc *rpc, const void *message)
+bool rpc_try_respond(struct rpc *rpc, const void *message)
 {
     struct response response;
 
+    if (!reply_message(&rpc->reply, message, &response)) {
+        return false;
+    }
+    rpc_finish(rpc, V3_OK, &response);
+    return true;
+}
+
+void rpc_respond(struct rpc *rpc, const void *message)
+{
     if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
         rpc_send(rpc, message);
         rpc_done(rpc);
-    } else if (reply_message(&rpc->reply, message, &response)) {
-        rpc_finish(rpc, V3_OK, &response);
-    } else {
+    } else if (!rpc_try_respond(rpc, message)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }
@@ -387,6 +394,14 @@ static void on_sent(void *memory)
 static void on_stalled(void *memory)
 {
     rpc_reject(memory, V3_ERROR_STALLED);
+}
+
+void rpc_stream_response(struct rpc *rpc)
+{
+    /* Without on_stalled, the send timeout applies, as it does to any other unary response. */
+    static const struct http_stream_events events = {.on_sent = on_sent};
+
+    http_stream_response(rpc->reply.exchange, &events);
 }
 
 void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handler,

@@ -36,6 +36,8 @@ static enum ms_route route_of(const struct rpc *rpc)
     switch (rpc->reply.call->id) {
     case V3_CALL_RANGE:
         return MS_ROUTE_GET;
+    case V3_CALL_RANGE_STREAM:
+        return MS_ROUTE_LIST;
     case V3_CALL_PUT:
         return MS_ROUTE_PUT;
     case V3_CALL_DELETE_RANGE:
@@ -225,8 +227,14 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
     rpc->read_request = *request;
     rpc->read_request.user = rpc->user;
     rpc->read_request.scan_deadline = rpc->scan_deadline;
+    rpc->read_request.has_no_scan_deadline =
+        !rpc->has_client_deadline && rpc->scan_deadline.ns == 0;
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
-    if (request->leases != NULL && rpc->scan_deadline.ns != 0) {
+    if (rpc->op.read.is_outline != 0 && rpc->read_request.has_no_scan_deadline) {
+        /* The read that found the result too large might have used up the request timeout. */
+        rpc->read_request.call.deadline = ms_clock_add_ms(ms_clock_now(), rpc->timeout_ms);
+    } else if ((request->leases != NULL || rpc->op.read.is_outline != 0) &&
+               rpc->scan_deadline.ns != 0) {
         /*
          * Listing many leases or keys takes several queries. Give each query a full request
          * timeout, but do not go past the client's deadline.
@@ -257,6 +265,13 @@ void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next)
     } else {
         propose(rpc, &(struct ms_command){.kind = MS_COMMAND_OP}, &rpc->op, next);
     }
+}
+
+void rpc_read_outline(struct rpc *rpc, rpc_next *next)
+{
+    rpc->op.read = (struct ms_read_options){.is_outline = 1};
+    rpc->tolerated_code = 0;
+    rpc_operate(rpc, rpc->read_request.serializable, next);
 }
 
 void rpc_read_barrier(struct rpc *rpc, rpc_next *next)

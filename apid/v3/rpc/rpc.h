@@ -141,6 +141,12 @@ void rpc_propose(struct rpc *rpc, const struct ms_command *command, rpc_next *ne
 void rpc_operate(struct rpc *rpc, bool serializable, rpc_next *next);
 
 /*
+ * Repeats the read of the last rpc_operate() call, and passes an outline of the result
+ * (common/kv/outline.h) to `next`.
+ */
+void rpc_read_outline(struct rpc *rpc, rpc_next *next);
+
+/*
  * Runs the `next` callback once this member has applied every entry that was committed when this
  * function was called.
  */

@@ -13,6 +13,9 @@ rpc_handler v3_kv_range, v3_kv_put, v3_kv_delete_range, v3_kv_txn, v3_kv_compact
 /* Handler of the Watch service (watch.c). */
 rpc_handler v3_watch;
 
+/* Handler of the RangeStream stream (range_stream.c). */
+rpc_handler v3_kv_range_stream;
+
 /* Handlers of the Lease service (lease.c). */
 rpc_handler v3_lease_grant, v3_lease_revoke, v3_lease_time_to_live, v3_lease_leases;
 

@@ -4,6 +4,7 @@
 #include "apid/store/private.h"
 
 #include "apid/rest/list.h"
+#include "apid/store/cursor.h"
 #include "common/le.h"
 #include "tests/unit/apid/api_fixture.h"
 
@@ -448,6 +449,39 @@ Test(remote, a_scan_may_run_until_a_longer_client_deadline)
     (void)close(patient);
 }
 
+static void never_done(void *ctx, const struct store_result *result)
+{
+    (void)ctx;
+    cr_assert_fail("the read ended with status %d", result->status);
+}
+
+Test(remote, a_scan_without_a_client_deadline_runs_until_it_is_canceled)
+{
+    const struct ms_op range = {.kind = MS_OP_RANGE,
+                                .range = {.key = (const uint8_t *)"a",
+                                          .key_bytes = 1,
+                                          .end = (const uint8_t *)"b",
+                                          .end_bytes = 1}};
+    struct store_read_request read = {.call = {.done = never_done, .deadline = {.ns = 1}},
+                                      .op = &range,
+                                      .has_no_scan_deadline = true};
+    struct ms_store_read cancel;
+    struct listing listing;
+
+    start(50);
+    ms_metrics_set(ms_metrics_slot(fixture.metrics_page, MS_ROLE_STORAGED, 0),
+                   MS_METRIC_STORE_APPLIED, FLOOR);
+    store_read(fixture.apid.store, &read);
+    expect_list(&listing);
+    cr_assert_eq(listing.read.deadline_ns, 0);
+    fixture_run_once();
+    cr_assert_gt(read.call.deadline.ns, 1);
+    store_cancel(&read.call);
+    memcpy(&cancel, fixture_message(&fixture.storaged, MS_IPC_STORE_READ).body, sizeof(cancel));
+    cr_assert_eq(cancel.kind, MS_STORE_READ_CANCEL);
+    cr_assert_eq(cancel.request, listing.read.request);
+}
+
 /* ---- protocol violations ------------------------------------------------------------------- */
 
 Test(remote, malformed_results_are_rejected)
@@ -518,12 +552,6 @@ Test(remote, response_of_the_wrong_type_is_rejected)
     (void)close(fd);
 }
 
-static void never_done(void *ctx, const struct store_result *result)
-{
-    (void)ctx;
-    cr_assert_fail("the read ended with status %d", result->status);
-}
-
 static uint64_t published_hold(void)
 {
     struct store *store = fixture.apid.store;
@@ -551,5 +579,20 @@ Test(remote, a_pending_read_holds_the_oldest_revision_that_it_names)
     store_read(fixture.apid.store, &read);
     cr_assert_eq(published_hold(), 7);
     store_cancel(&read.call);
+    cr_assert_eq(published_hold(), UINT64_MAX);
+}
+
+Test(remote, a_cursor_holds_its_oldest_revision_until_it_is_closed)
+{
+    static struct store_cursor cursor = {.revision = 9};
+
+    start(5000);
+    cursor.store = fixture.apid.store;
+    store_cursor_hold(&cursor, &(struct ms_op){.kind = MS_OP_RANGE});
+    cr_assert_eq(published_hold(), 9);
+    store_cursor_hold(&cursor, &(struct ms_op){.kind = MS_OP_RANGE, .get.revision = 7});
+    store_cursor_hold(&cursor, &(struct ms_op){.kind = MS_OP_RANGE, .get.revision = 8});
+    cr_assert_eq(published_hold(), 7);
+    store_cursor_close(&cursor);
     cr_assert_eq(published_hold(), UINT64_MAX);
 }

@@ -391,6 +391,26 @@ Test(api_reads, an_operation_runs_once_its_index_is_applied)
     world_fini(&world);
 }
 
+Test(api_reads, a_large_read_can_be_canceled)
+{
+    static char value[200000];
+    const struct ms_op op = all_keys();
+    struct ms_store_read cancel = {.request = 2, .kind = MS_STORE_READ_CANCEL};
+    struct world world;
+
+    world_init(&world);
+    memset(value, 'v', sizeof(value) - 1);
+    put(&world, "/a", value);
+    cr_assert_eq(request_op(&world, 1, 0, &op), MS_OK);
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &cancel, sizeof(cancel), "", 0), MS_OK);
+    cr_assert_eq(world.deferred.long_reads.count, 1);
+    cancel.request = 1;
+    cr_assert_eq(send_request(&world, MS_IPC_STORE_READ, &cancel, sizeof(cancel), "", 0), MS_OK);
+    cr_assert_eq(world.deferred.long_reads.count, 0);
+    cr_assert_eq(world.deferred.unsent.request, 0);
+    world_fini(&world);
+}
+
 /* A result larger than the ring is sent in parts, with no other response in between. */
 Test(api_reads, a_long_result_comes_in_parts)
 {

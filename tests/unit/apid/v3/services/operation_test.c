@@ -6,6 +6,8 @@
 
 #include <stdlib.h>
 
+#include "common/kv/outline.h"
+#include "common/v3/proto.h"
 #include "tests/unit/common/v3/fixture.h"
 
 Test(operation, negative_numbers_mean_what_they_do_in_etcd)
@@ -76,4 +78,28 @@ Test(operation, response_larger_than_the_arena_fails)
     cr_assert(span_is(response.kvs.items[0].key, "a"));
     arena.limit_bytes = 16;
     cr_assert_not(v3_range_build_response(&result, &arena, &response));
+}
+
+/* The length of a large gRPC response is computed from an outline, before the keys are encoded. */
+Test(operation, an_outline_has_the_exact_protobuf_size_of_its_keys)
+{
+    for (unsigned bit = 0; bit < 64; bit++) {
+        for (uint64_t less = 0; less < 32; less++) {
+            const uint64_t number = (UINT64_C(1) << bit) - less;
+            const struct ms_kv kv = {.key_bytes = 1 + number % MS_KEY_BYTES_MAX,
+                                     .value_bytes = (uint32_t)number,
+                                     .create_revision = number,
+                                     .mod_revision = number + 1,
+                                     .version = less,
+                                     .lease = number};
+            struct v3_key_value converted;
+            const struct v3_range_response response = {.kvs = {.items = &converted, .count = 1}};
+            struct ms_outline outline = {0};
+
+            v3_convert_kv(&kv, &converted);
+            ms_outline_count(&outline, &kv);
+            cr_assert_eq(outline.message_bytes,
+                         v3_proto.max_encoded_bytes(&v3_range_response_type, &response));
+        }
+    }
 }

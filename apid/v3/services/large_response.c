@@ -1,0 +1,239 @@
+/*
+ * Sends large responses.
+ *
+ * A page can fail after the response has begun, for example because of a compaction. gRPC libraries
+ * report an incomplete message as "unexpected EOF", and discard the status that follows it. apid
+ * therefore completes the message with padding, and sends the error as the status. The padding
+ * consists of protobuf fields that clients ignore. A JSON response has no status at its end. It is
+ * left incomplete, so that it cannot be parsed, and the error follows on a line of its own.
+ */
+#include "apid/v3/services/large_response.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "apid/v3/rpc/requests.h"
+#include "apid/v3/services/skeleton.h"
+
+/*
+ * Upper bound on a result for which the response is built at once. A larger value would block the
+ * event loop for too long. A smaller value would make more reads scan their range twice.
+ */
+#define THRESHOLD_BYTES_MAX ((size_t)8 << 20)
+
+/* A padding field has a field number that RangeResponse does not use, and a 3-byte length. */
+#define PADDING_TAG          (15 << 3 | 2)
+#define PADDING_HEADER_BYTES 4
+
+struct large_response {
+    struct pager pager;
+    struct skeleton skeleton;
+    size_t text_sent_bytes; /* Number of bytes of the skeleton's text that have been sent. */
+    size_t next_gap;
+    bool is_in_gap;
+    bool is_gap_empty;       /* True until the first page of the current gap has been sent. */
+    uint64_t gap_left_bytes; /* For gRPC, the number of bytes that the current gap still needs. */
+    enum v3_error error;     /* If set, the remaining gaps are padded, and the call then fails. */
+};
+
+uint32_t large_response_threshold_bytes(const struct v3 *v3)
+{
+    return (uint32_t)MIN(v3->responses_max / 4, THRESHOLD_BYTES_MAX);
+}
+
+/* Queues a buffer from http_chunk_alloc(). */
+static void send_chunk(struct rpc *rpc, void *chunk, size_t len_bytes)
+{
+    const struct response headers = reply_headers(&rpc->reply);
+
+    rpc->has_sent = true;
+    http_send_chunk(rpc->reply.exchange, &headers, chunk, len_bytes);
+}
+
+static void send_copy(struct rpc *rpc, const void *data, size_t len_bytes)
+{
+    send_chunk(rpc, memcpy(http_chunk_alloc(len_bytes), data, len_bytes), len_bytes);
+}
+
+/* Sends the skeleton's text up to `offset`. */
+static void send_text(struct rpc *rpc, size_t offset)
+{
+    struct large_response *response = rpc->state;
+
+    if (offset > response->text_sent_bytes) {
+        send_copy(rpc, response->skeleton.text.data + response->text_sent_bytes,
+                  offset - response->text_sent_bytes);
+        response->text_sent_bytes = offset;
+    }
+}
+
+/* Sends the text that precedes the current gap, unless it has been sent already. */
+static void send_text_before_gap(struct rpc *rpc)
+{
+    const struct large_response *response = rpc->state;
+
+    send_text(rpc, response->skeleton.gaps[response->next_gap - 1].offset);
+}
+
+/* Sends the rest of the skeleton and ends the call. */
+static void finish(struct rpc *rpc)
+{
+    const struct large_response *response = rpc->state;
+
+    send_text(rpc, response->skeleton.text.len_bytes);
+    if (response->error != V3_ERROR_NONE) {
+        rpc_reject(rpc, response->error);
+    } else {
+        rpc_end(rpc, V3_OK, "");
+    }
+}
+
+static void end_gap(struct rpc *rpc)
+{
+    struct large_response *response = rpc->state;
+
+    response->is_in_gap = false;
+    if (response->next_gap == response->skeleton.gap_count) {
+        finish(rpc);
+    }
+}
+
+/* ---- errors ---- */
+
+static void send_padding(struct rpc *rpc)
+{
+    struct large_response *response = rpc->state;
+    const size_t page_bytes = pager_page_bytes(rpc->v3);
+    const size_t len_bytes = response->gap_left_bytes < page_bytes + PADDING_HEADER_BYTES
+                                 ? (size_t)response->gap_left_bytes
+                                 : page_bytes;
+    const size_t content_bytes = len_bytes - PADDING_HEADER_BYTES;
+    uint8_t *chunk = memset(http_chunk_alloc(len_bytes), 0, len_bytes);
+
+    chunk[0] = PADDING_TAG;
+    chunk[1] = (uint8_t)(content_bytes | 0x80);
+    chunk[2] = (uint8_t)(content_bytes >> 7 | 0x80);
+    chunk[3] = (uint8_t)(content_bytes >> 14);
+    send_text_before_gap(rpc);
+    send_chunk(rpc, chunk, len_bytes);
+    response->gap_left_bytes -= len_bytes;
+    if (response->gap_left_bytes == 0) {
+        end_gap(rpc);
+    }
+}
+
+static void on_error(struct rpc *rpc, enum v3_error error)
+{
+    struct large_response *response = rpc->state;
+
+    if (rpc->has_sent && reply_is_grpc(&rpc->reply)) {
+        response->error = error;
+        store_cursor_close(&response->pager.cursor);
+        send_padding(rpc);
+        return;
+    }
+    if (rpc->has_sent) {
+        send_copy(rpc, "\n", 1);
+    }
+    rpc_reject(rpc, error);
+}
+
+/* ---- pages ---- */
+
+/* Sends a page in protobuf. Returns false if its size contradicts the outline. */
+static bool send_proto_page(struct rpc *rpc, const struct v3_range_response *page, bool is_last)
+{
+    struct large_response *response = rpc->state;
+    const struct v3_codec *codec = rpc->reply.codec;
+    const size_t len_bytes = codec->max_encoded_bytes(&v3_range_response_type, page);
+    uint8_t *chunk;
+
+    if (is_last ? len_bytes != response->gap_left_bytes
+                : len_bytes + PADDING_HEADER_BYTES > response->gap_left_bytes) {
+        return false;
+    }
+    chunk = http_chunk_alloc(len_bytes);
+    send_text_before_gap(rpc);
+    send_chunk(rpc, chunk, codec->encode(&v3_range_response_type, page, chunk, len_bytes));
+    response->gap_left_bytes -= len_bytes;
+    return true;
+}
+
+/* Sends a page as elements of a JSON array. */
+static void send_json_page(struct rpc *rpc, const struct v3_range_response *page)
+{
+    struct large_response *response = rpc->state;
+    const struct v3_codec *codec = rpc->reply.codec;
+    uint8_t *chunk = http_chunk_alloc(codec->max_encoded_bytes(&v3_range_response_type, page));
+    size_t len_bytes = 0;
+
+    for (size_t i = 0; i < page->kvs.count; i++) {
+        const struct v3_key_value *kv = &page->kvs.items[i];
+
+        if (!response->is_gap_empty) {
+            chunk[len_bytes++] = ',';
+        }
+        response->is_gap_empty = false;
+        len_bytes += codec->encode(&v3_key_value_type, kv, chunk + len_bytes,
+                                   codec->max_encoded_bytes(&v3_key_value_type, kv));
+    }
+    send_text_before_gap(rpc);
+    send_chunk(rpc, chunk, len_bytes);
+}
+
+static void on_page(struct rpc *rpc, const struct v3_range_response *page, bool is_last)
+{
+    if (!reply_is_grpc(&rpc->reply)) {
+        send_json_page(rpc, page);
+    } else if (!send_proto_page(rpc, page, is_last)) {
+        on_error(rpc, V3_ERROR_FAILED);
+        return;
+    }
+    if (is_last) {
+        end_gap(rpc);
+    }
+}
+
+static void on_turn(struct rpc *rpc)
+{
+    struct large_response *response = rpc->state;
+
+    if (!response->is_in_gap) {
+        const struct skeleton_gap *gap = &response->skeleton.gaps[response->next_gap++];
+
+        response->is_in_gap = true;
+        response->is_gap_empty = true;
+        response->gap_left_bytes = gap->outline.message_bytes;
+        store_cursor_seek(&response->pager.cursor, gap->range, &gap->outline);
+    }
+    if (response->error != V3_ERROR_NONE) {
+        send_padding(rpc);
+    } else {
+        pager_read(&response->pager);
+    }
+}
+
+static void on_outline(struct rpc *rpc, const struct store_result *result)
+{
+    static const struct pager_events events = {
+        .on_turn = on_turn, .on_page = on_page, .on_error = on_error};
+    struct large_response *response =
+        pager_begin(rpc, sizeof(*response), &events, result->revision);
+    enum v3_error error;
+
+    if (response == NULL) {
+        return;
+    }
+    error = skeleton_build(rpc, result->op, &response->skeleton);
+    if (error != V3_ERROR_NONE) {
+        rpc_reject(rpc, error);
+    } else if (response->skeleton.gap_count == 0) {
+        finish(rpc);
+    }
+}
+
+void large_response_begin(struct rpc *rpc)
+{
+    rpc_stream_response(rpc);
+    rpc_read_outline(rpc, on_outline);
+}

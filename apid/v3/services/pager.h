@@ -1,0 +1,66 @@
+/*
+ * Flow control for calls that send a large read result in pages (apid/store/cursor.h).
+ *
+ * A call produces one page per turn. It gets its next turn only after that page has been sent, so a
+ * slow client costs one page of memory. Calls wait for their turns in one queue. The queue pauses
+ * while several pages are being read, or while streams have used up their memory for unsent data.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_PAGER_H
+#define METASTORE_APID_V3_SERVICES_PAGER_H
+
+#include "apid/store/cursor.h"
+#include "apid/v3/rpc/rpc.h"
+
+/* Maximum size of a page, not counting its last key and value. */
+#define PAGER_PAGE_BYTES ((size_t)512 << 10)
+
+/* Callbacks of a call that sends pages. Each one must send data or end the call. */
+struct pager_events {
+    /* Called when it is the call's turn. Instead of sending data, it may call pager_read(). */
+    void (*on_turn)(struct rpc *rpc);
+    /* Receives the keys that pager_read() has read. They are valid until the callback returns. */
+    void (*on_page)(struct rpc *rpc, const struct v3_range_response *page, bool is_last);
+    /* Called instead of on_page if the page cannot be read. */
+    void (*on_error)(struct rpc *rpc, enum v3_error error);
+};
+
+/* The first member of the state of a call that sends pages (rpc->state). */
+struct pager {
+    struct store_cursor cursor;
+    /* The remaining fields are private to pager.c. */
+    struct rpc *rpc;
+    const struct pager_events *events;
+    struct ms_queue_node waiting; /* Node in v3->pagers.waiting. */
+    size_t order_bytes;           /* Memory that pager_add_range() has allocated. */
+    bool is_reading;
+};
+
+/*
+ * Allocates size_bytes of zeroed state for the call, and queues the call for its first turn.
+ * `revision` is the revision of the outline. The pager is closed when the request ends. On failure,
+ * ends the call with an error and returns NULL.
+ */
+void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events *events,
+                  uint64_t revision);
+
+/*
+ * Prepares to send the keys of `range`. Decodes the range's outline from `result` into *out, which
+ * stays valid until the request ends. Protects the range's revision from automatic compaction.
+ * Returns an error if the outline is invalid or there is no memory for it.
+ */
+enum v3_error pager_add_range(struct pager *pager, const struct ms_op *range,
+                              const struct ms_op_result *result, struct ms_outline *out);
+
+/* Returns the size of the next page. Pages get smaller as more calls send them at the same time. */
+size_t pager_page_bytes(const struct v3 *v3);
+
+/* Reads the cursor's next page, and passes it to on_page. Call it only from on_turn. */
+void pager_read(struct pager *pager);
+
+/* Gives a turn to a few of the waiting calls. Call it once per event loop iteration. */
+void pagers_pump(struct v3 *v3);
+
+/* Returns true if pagers_pump() has work to do. */
+bool pagers_are_due(const struct v3 *v3);
+
+#endif

@@ -1,0 +1,35 @@
+/*
+ * The skeleton of a large Range or Txn response: its complete encoding, except for the keys.
+ *
+ * The skeleton has one gap for each range that returns keys. Sending the skeleton with its gaps
+ * filled gives the same bytes as encoding the whole response at once. In protobuf, the lengths of
+ * the enclosing messages already include the keys.
+ */
+#ifndef METASTORE_APID_V3_SERVICES_SKELETON_H
+#define METASTORE_APID_V3_SERVICES_SKELETON_H
+
+#include "apid/v3/services/pager.h"
+
+/* The place for the keys of one range. */
+struct skeleton_gap {
+    size_t offset; /* Position of the gap in the skeleton's text. */
+    const struct ms_op *range;
+    struct ms_outline outline;
+};
+
+/* A zeroed struct is an empty skeleton. Its memory belongs to the arena of the call. */
+struct skeleton {
+    struct v3_span text;
+    struct skeleton_gap *gaps; /* The gaps, ordered by offset. */
+    size_t gap_count;
+};
+
+/*
+ * Builds the skeleton of the response to the call's operation, from the operation's outline. For
+ * gRPC, the skeleton starts with the message prefix. Passes each range to pager_add_range().
+ * Returns an error if the response would exceed the size limit of a gRPC message.
+ */
+enum v3_error skeleton_build(struct rpc *rpc, const struct ms_op_result *outline,
+                             struct skeleton *out);
+
+#endif
