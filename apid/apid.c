@@ -100,7 +100,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                             .http = apid->http,
                                             .metrics = store->metrics,
                                             .status_page = store->status_page,
-                                            .token_ttl_ms = apid->token_ttl_ms},
+                                            .token_ttl_ms = apid->token_ttl_ms,
+                                            .bcrypt_cost = apid->bcrypt_cost},
                      &apid->auth, err);
     if (rc != MS_OK) {
         return rc;
@@ -121,6 +122,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .timeout_ms = rest->timeout_ms,
         .election_timeout_ms = rest->election_timeout_ms,
         .request_max = rest->body_max,
+        .uses_bcrypt = apid->bcrypt_cost != 0,
         .txn_ops_max = MS_TXN_OPS_DEFAULT,
         .decompressed_max = http->bodies_max,
         .responses_max = http->responses_max,

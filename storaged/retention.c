@@ -82,14 +82,16 @@ static uint64_t forced_revision(const struct retention_input *input)
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input)
 {
-    const uint64_t revisions = input->config->history;
+    /* `--history 1` keeps only the current revision, so that age alone decides, as in etcd. */
+    const uint64_t revisions = input->config->history > 1 ? input->config->history : 0;
+    const uint64_t slack = revisions > 0 ? revisions / 10 + 1 : 0;
     uint64_t expired;
     uint64_t forced;
 
     add_sample(retention, input);
     expired = MIN(aged_revision(retention, input), input->hold);
     expired = MIN(expired, input->revision - MIN(revisions, input->revision));
-    if (revisions == 0) {
+    if (input->config->history == 0) {
         return (struct retention_decision){.revision = 0};
     }
     forced = forced_revision(input);
@@ -101,7 +103,7 @@ struct retention_decision retention_decide(struct retention *retention,
      * Each history compaction adds an entry to the Raft log. To keep that cost low, compact only
      * when enough revisions have expired.
      */
-    if (input->is_leader && expired > input->compact_revision + revisions / 10 + 1) {
+    if (input->is_leader && expired > input->compact_revision + slack) {
         return (struct retention_decision){.revision = expired};
     }
     return (struct retention_decision){.revision = 0};

@@ -568,7 +568,7 @@ int auth_create(const struct auth_options *options, struct auth **out, struct ms
     if (auth == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory while setting up authentication");
     }
-    rc = passwords_create(options->http, &auth->passwords, err);
+    rc = passwords_create(options->http, options->bcrypt_cost, &auth->passwords, err);
     if (rc != MS_OK) {
         free(auth);
         return rc;

@@ -25,6 +25,7 @@ struct auth_options {
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     uint64_t token_ttl_ms;
+    uint32_t bcrypt_cost; /* cost of new password hashes, or 0 to use Argon2id */
 };
 
 /*

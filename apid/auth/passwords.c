@@ -42,6 +42,7 @@ struct login_queue {
  * copy of a job's data, because the job can be canceled at any time.
  */
 struct task {
+    uint32_t bcrypt_cost; /* the same for all jobs; see ms_password_hash() */
     bool is_verification;
     uint32_t user;
     uint8_t password[MS_PASSWORD_BYTES_MAX];
@@ -234,8 +235,8 @@ static void run_task(void *ctx)
     struct task *task = ctx;
     const struct ms_auth_bytes password = {task->password, task->password_bytes};
 
-    task->rc = task->is_verification ? ms_password_verify(task->hash, password)
-                                     : ms_password_hash(password, task->hash);
+    task->rc = task->is_verification ? ms_password_verify(task->hash, password, task->bcrypt_cost)
+                                     : ms_password_hash(password, task->bcrypt_cost, task->hash);
 }
 
 static void complete(struct password_job *job, int rc)
@@ -501,12 +502,14 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
 
 /* ---- lifecycle ---- */
 
-int passwords_create(struct http_server *loop, struct passwords **out, struct ms_err *err)
+int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, struct passwords **out,
+                     struct ms_err *err)
 {
     struct passwords *passwords = calloc(1, sizeof(*passwords));
 
     if (passwords != NULL) {
         passwords->loop = loop;
+        passwords->task.bcrypt_cost = bcrypt_cost;
         passwords->due_ns = UINT64_MAX;
         ms_hash_table_init(&passwords->queues, ms_hash_of_id);
         ms_hash_table_init(&passwords->origins, ms_hash_of_id);

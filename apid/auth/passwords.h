@@ -67,8 +67,12 @@ struct password_job {
     struct login_queue *queue; /* NULL for passwords_hash() */
 };
 
-/* Creates the object. Its thread starts on first use. Returns MS_ENOMEM on failure. */
-int passwords_create(struct http_server *loop, struct passwords **out, struct ms_err *err);
+/*
+ * Creates the object. Its thread starts on first use. New hashes use Argon2id if bcrypt_cost is 0.
+ * Returns MS_ENOMEM on failure.
+ */
+int passwords_create(struct http_server *loop, uint32_t bcrypt_cost, struct passwords **out,
+                     struct ms_err *err);
 
 /* Stops the thread and frees the object. Pending jobs never complete. Accepts NULL. */
 void passwords_destroy(struct passwords *passwords);

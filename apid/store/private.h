@@ -5,6 +5,7 @@
  *   links.c        messages from raftd and storaged, and their restarts
  *   proposals.c    proposes commands, and resends those that may have been lost
  *   cursor.c       reads large ranges in pages
+ *   quota.c        decides whether a command would exceed the quota
  *   reads.c        decides when and where each read runs
  *   holds.c        publishes the oldest revision that readers need
  *   view.c         reads the memory engine directly
@@ -86,7 +87,8 @@ struct store {
     bool leases_full;
     /* bit set of the active alarms (MS_ALARM_BIT), as reported by storaged */
     uint32_t alarms;
-    uint64_t known_revision; /* highest revision seen in any result */
+    struct ms_instant quota_log_at; /* earliest time at which an exceeded quota is logged again */
+    uint64_t known_revision;        /* highest revision seen in any result */
 
     struct ms_auth auth;
     bool has_auth; /* true once storaged has sent the users and roles, which are stored in `auth` */
@@ -316,6 +318,14 @@ void proposals_repeat(struct store *store, struct ms_instant now);
  * is pending.
  */
 bool proposals_next_repeat(const struct store *store, struct ms_instant *out);
+
+/* ---- quota.c ---- */
+
+/* Returns true if the proposal must raise the NOSPACE alarm. Call it only if there is a quota. */
+bool quota_is_exceeded(struct store *store, const struct store_proposal *proposal);
+
+/* Returns the command that is proposed in place of `replaced`, which would exceed the quota. */
+struct ms_command quota_alarm_command(const struct store *store, const struct ms_command *replaced);
 
 /* ---- reads.c --------------------------------------------------------------------------------- */
 

@@ -118,6 +118,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     if (command->kind == MS_COMMAND_OP) {
         command->body_bytes = ms_op_encoded_bytes(proposal->op);
     }
+    proposal->exceeds_quota = store->options.quota_bytes != 0 && quota_is_exceeded(store, proposal);
     if (!call_begin(store, call, &proposals_kind,
                     command->value_bytes + command->body_bytes + proposal->held_bytes)) {
         return;
@@ -139,8 +140,13 @@ static int send_one(struct store *store, struct store_proposal *proposal)
     struct ms_propose *body;
     void *fixed;
     void *payload;
+    struct ms_command alarm;
     int rc;
 
+    if (proposal->exceeds_quota) {
+        alarm = quota_alarm_command(store, command);
+        command = &alarm;
+    }
     command->id =
         (struct ms_op_id){.client_id = store->options.client_id, .seq = proposal->inflight.seq};
     command->ack_seq = inflight_ack(&store->proposals);
@@ -267,7 +273,9 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
     if (store->halt == MS_OUTAGE_CORRUPT && outlasts_halt(&proposal->call)) {
         return true;
     }
-    if (proposal->command.kind == MS_COMMAND_OP && applied->code == MS_RESULT_OK) {
+    if (proposal->exceeds_quota) {
+        result = (struct store_result){.status = STORE_OK, .code = MS_RESULT_NO_SPACE};
+    } else if (proposal->command.kind == MS_COMMAND_OP && applied->code == MS_RESULT_OK) {
         if (ms_op_result_decode(body, body_bytes, &op) != MS_OK) {
             return false;
         }

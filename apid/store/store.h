@@ -146,6 +146,7 @@ struct store_proposal {
     void (*on_overdue)(void *ctx);
     /* The remaining fields are private to the store. */
     struct inflight_op inflight;
+    bool exceeds_quota; /* if true, the NOSPACE alarm is proposed in place of the command */
 };
 
 /* Proposes a command. It is applied at most once, even if the store has to resend it. */
@@ -389,6 +390,7 @@ struct store_options {
      * limit, a burst of large reads could block the loop and make apid appear hung.
      */
     size_t iteration_bytes_max;
+    uint64_t quota_bytes; /* --quota-backend-bytes, or 0 for no quota */
     enum ms_storage_kind storage;
     enum ms_read_mode read_mode;
 };

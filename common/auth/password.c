@@ -14,9 +14,7 @@
 #define ARGON2_MEMORY_BYTES ((size_t)19 << 20)
 
 #define BCRYPT_HASH_BYTES 60
-#define BCRYPT_COST_MIN   4
-/* one hash takes about a second at this cost; etcd's default cost is 10 */
-#define BCRYPT_COST_MAX 14
+#define BCRYPT_SALT_BYTES 16
 
 _Static_assert(MS_PASSWORD_HASH_BYTES == crypto_pwhash_argon2id_STRBYTES, "a hash must fit");
 
@@ -25,13 +23,58 @@ static const char *text_of(struct ms_auth_bytes password)
     return password.len_bytes > 0 ? (const char *)password.data : "";
 }
 
-int ms_password_hash(struct ms_auth_bytes password, char hash[MS_PASSWORD_HASH_BYTES])
+static bool has_nul(struct ms_auth_bytes password)
 {
+    return memchr(text_of(password), '\0', password.len_bytes) != NULL;
+}
+
+bool ms_password_fits_bcrypt(struct ms_auth_bytes password)
+{
+    return password.len_bytes <= MS_PASSWORD_BCRYPT_BYTES_MAX && !has_nul(password);
+}
+
+/* Computes a bcrypt hash with the cost and the salt at the start of `setting`. */
+static int run_bcrypt(const char *setting, struct ms_auth_bytes password,
+                      char hash[MS_PASSWORD_HASH_BYTES])
+{
+    struct crypt_data *data = calloc(1, sizeof(*data));
+    const char *computed;
+
+    if (data == NULL) {
+        return MS_ENOMEM;
+    }
+    /* bcrypt uses only the first 72 bytes, so truncating the password here changes nothing. */
+    memcpy(data->input, text_of(password),
+           password.len_bytes < sizeof(data->input) ? password.len_bytes : sizeof(data->input) - 1);
+    computed = crypt_rn(data->input, setting, data, sizeof(*data));
+    if (computed != NULL) {
+        memcpy(hash, computed, BCRYPT_HASH_BYTES + 1);
+    }
+    sodium_memzero(data, sizeof(*data));
+    free(data);
+    return computed != NULL ? MS_OK : MS_ENOMEM;
+}
+
+int ms_password_hash(struct ms_auth_bytes password, uint32_t bcrypt_cost,
+                     char hash[MS_PASSWORD_HASH_BYTES])
+{
+    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
+    char salt[BCRYPT_SALT_BYTES];
+
     /* sodium_init() selects the fastest implementation. It may be called repeatedly. */
-    return sodium_init() >= 0 &&
-                   crypto_pwhash_argon2id_str(hash, text_of(password), password.len_bytes,
-                                              ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0
-               ? MS_OK
+    if (sodium_init() < 0) {
+        return MS_ENOMEM;
+    }
+    if (bcrypt_cost == 0) {
+        return crypto_pwhash_argon2id_str(hash, text_of(password), password.len_bytes,
+                                          ARGON2_PASSES, ARGON2_MEMORY_BYTES) == 0
+                   ? MS_OK
+                   : MS_ENOMEM;
+    }
+    randombytes_buf(salt, sizeof(salt));
+    return crypt_gensalt_rn("$2a$", bcrypt_cost, salt, sizeof(salt), setting, sizeof(setting)) !=
+                   NULL
+               ? run_bcrypt(setting, password, hash)
                : MS_ENOMEM;
 }
 
@@ -45,7 +88,7 @@ static bool is_bcrypt(const char *hash)
     return strlen(hash) == BCRYPT_HASH_BYTES && strncmp(hash, "$2", 2) == 0 &&
            strchr("aby", hash[2]) != NULL && hash[3] == '$' &&
            ms_decimal_parse(hash + 4 + (hash[4] == '0'), hash[4] == '0' ? 1 : 2, &cost) &&
-           cost >= BCRYPT_COST_MIN && cost <= BCRYPT_COST_MAX && hash[6] == '$' &&
+           cost >= MS_BCRYPT_COST_MIN && cost <= MS_BCRYPT_COST_MAX && hash[6] == '$' &&
            hash[7 + strspn(hash + 7, alphabet)] == '\0';
 }
 
@@ -70,25 +113,17 @@ bool ms_password_hash_is_supported(struct ms_auth_bytes hash)
 
 static int verify_bcrypt(const char *hash, struct ms_auth_bytes password)
 {
-    struct crypt_data *data = calloc(1, sizeof(*data));
-    const char *computed;
-    bool matches;
+    char computed[MS_PASSWORD_HASH_BYTES];
+    const int rc = run_bcrypt(hash, password, computed);
 
-    if (data == NULL) {
-        return MS_ENOMEM;
+    if (rc != MS_OK) {
+        return rc;
     }
-    /* bcrypt uses only the first 72 bytes, so truncating the password here changes nothing. */
-    memcpy(data->input, text_of(password),
-           password.len_bytes < sizeof(data->input) ? password.len_bytes : sizeof(data->input) - 1);
-    computed = crypt_rn(data->input, hash, data, sizeof(*data));
-    matches = computed != NULL && sodium_memcmp(computed, hash, BCRYPT_HASH_BYTES) == 0 &&
-              memchr(text_of(password), '\0', password.len_bytes) == NULL;
-    sodium_memzero(data, sizeof(*data));
-    free(data);
-    return matches ? MS_OK : MS_EPERM;
+    return sodium_memcmp(computed, hash, BCRYPT_HASH_BYTES) == 0 && !has_nul(password) ? MS_OK
+                                                                                       : MS_EPERM;
 }
 
-int ms_password_verify(const char *hash, struct ms_auth_bytes password)
+int ms_password_verify(const char *hash, struct ms_auth_bytes password, uint32_t bcrypt_cost)
 {
     char unused[MS_PASSWORD_HASH_BYTES];
 
@@ -96,7 +131,7 @@ int ms_password_verify(const char *hash, struct ms_auth_bytes password)
         return verify_bcrypt(hash, password);
     }
     if (sodium_init() < 0 || !is_argon2id(hash)) {
-        return ms_password_hash(password, unused) == MS_OK ? MS_EPERM : MS_ENOMEM;
+        return ms_password_hash(password, bcrypt_cost, unused) == MS_OK ? MS_EPERM : MS_ENOMEM;
     }
     errno = 0;
     if (crypto_pwhash_argon2id_str_verify(hash, text_of(password), password.len_bytes) == 0) {

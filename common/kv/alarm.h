@@ -44,6 +44,11 @@ struct ms_alarm {
 
 #define MS_ALARM_BYTES 16
 
+/* What a member logs when it raises the NOSPACE alarm because of --quota-backend-bytes. */
+#define MS_ALARM_QUOTA_MESSAGE                                                          \
+    "database space exceeded: raising the NOSPACE alarm; compact the history or raise " \
+    "--quota-backend-bytes, and then disarm the alarm"
+
 /* Maximum number of active alarms. */
 #define MS_ALARMS_MAX 64
 

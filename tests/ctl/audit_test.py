@@ -1,6 +1,4 @@
 """Tests of the audit log, of resetting the root password, and of the warnings about an exposed port."""
-import base64
-import http.client
 import json
 import os
 import re
@@ -11,57 +9,15 @@ import struct
 import subprocess
 import tempfile
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, free_ports, until
+from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, ApiCase, Process, b64, free_ports, until
 
 ROOT, ALICE = "root:root-secret", "alice:alice-secret"
 DROPPED = "metastore_audit_dropped_lines_total"
 HEADER = ("time", "seq", "node", "source", "address", "uid", "pid", "revision")
 
 
-def b64(text):
-    return base64.b64encode(os.fsencode(text)).decode()
-
-
 def put(key):
     return {"request_put": {"key": b64(key), "value": b64("value-secret")}}
-
-
-class ApiCase(Case):
-    def connect(self):
-        connection = http.client.HTTPConnection(self.node.url, timeout=TIMEOUT_S)
-        self.addCleanup(connection.close)
-        return connection
-
-    def open(self, method, path, body=None, user=None, status=None, **headers):
-        connection = self.connect()
-        connection.request(method, path, body, headers | ({"Authorization": "Basic " + b64(user)} if user else {}))
-        response = connection.getresponse()
-        self.assertEqual(response.status if status else response.status // 100, status or 2, path)
-        return response
-
-    def send(self, *args, **options):
-        return self.open(*args, **options).read()
-
-    def call(self, path, login=None, status=None, **fields):
-        return json.loads(self.send("POST", "/v3/" + path, json.dumps(fields), login, status))
-
-    def metric(self, name):
-        return int(re.search(rf"^{name} (\d+)$", self.send("GET", "/metrics").decode(), re.M)[1])
-
-    def admin(self, *args, **options):
-        return self.ctl("-S", self.node.socket, *args, **options)
-
-    def status(self):
-        return json.loads(self.admin("--json", "status"))
-
-    def wait_until_users_are_supported(self):
-        until(lambda: self.status()["node"]["cluster_version"] >= 2)
-
-    def enable(self):
-        self.wait_until_users_are_supported()
-        self.call("auth/user/add", name="root", password="root-secret")
-        self.call("auth/user/grant", user="root", role="root")
-        self.call("auth/enable")
 
 
 class Audit(ApiCase):

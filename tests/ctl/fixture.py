@@ -1,8 +1,11 @@
 """Fixtures for the metastorectl tests: start servers, run commands and check their exit status."""
+import base64
 import contextlib
+import http.client
 import json
 import os
 import pty
+import re
 import select
 import shutil
 import signal
@@ -32,6 +35,10 @@ def until(condition):
 def free_ports(count):
     program = os.path.join(os.path.dirname(__file__), "..", "conformance", "free_ports.py")
     return [int(port) for port in subprocess.check_output([program, str(count)]).split()]
+
+
+def b64(text):
+    return base64.b64encode(os.fsencode(text)).decode()
 
 
 def as_export(pairs):
@@ -81,8 +88,11 @@ class Case(unittest.TestCase):
         server.kill()
         server.stdout.read()
 
-    def start_cluster(self, size, *options):
-        """Starts a cluster, and makes it the default endpoint of later commands."""
+    def start_cluster(self, size, *options, each=None):
+        """Starts a cluster, and makes it the default endpoint of later commands.
+
+        `each` is a list with additional options for each node.
+        """
         ports, directory = free_ports(2 * size), tempfile.mkdtemp(dir=self.dir)
         peers = ",".join(f"http://127.0.0.1:{port}" for port in ports[size:])
         nodes = []
@@ -90,7 +100,8 @@ class Case(unittest.TestCase):
             node = self.start_server(NODE, f"--id={number}", f"--port={port}", f"--cluster={peers}",
                                      f"--data-dir={directory}", f"--memory-dir={directory}", "--memory-limit=512M",
                                      "--heartbeat-interval=20", "--election-timeout=200",
-                                     f"--liveness-deadline={LIVENESS_DEADLINE}", *options)
+                                     f"--liveness-deadline={LIVENESS_DEADLINE}", *options,
+                                     *(each[number - 1] if each else []))
             node.url, node.socket = f"127.0.0.1:{port}", f"{directory}/{number}/admin.sock"
             nodes.append(node)
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)
@@ -154,3 +165,41 @@ class NodeCase(Case):
     def compact(self, revision):
         self.execute("curl", "-fsS", "--noproxy", "*", f"{self.node.url}/v3/kv/compaction",
                      "-d", json.dumps({"revision": revision}))
+
+
+class ApiCase(Case):
+    def connect(self):
+        connection = http.client.HTTPConnection(self.node.url, timeout=TIMEOUT_S)
+        self.addCleanup(connection.close)
+        return connection
+
+    def open(self, method, path, body=None, user=None, status=None, **headers):
+        connection = self.connect()
+        connection.request(method, path, body, headers | ({"Authorization": "Basic " + b64(user)} if user else {}))
+        response = connection.getresponse()
+        self.assertEqual(response.status if status else response.status // 100, status or 2, path)
+        return response
+
+    def send(self, *args, **options):
+        return self.open(*args, **options).read()
+
+    def call(self, path, login=None, status=None, **fields):
+        return json.loads(self.send("POST", "/v3/" + path, json.dumps(fields), login, status))
+
+    def metric(self, name):
+        return int(re.search(rf"^{name} (\d+)$", self.send("GET", "/metrics").decode(), re.M)[1])
+
+    def admin(self, *args, **options):
+        return self.ctl("-S", self.node.socket, *args, **options)
+
+    def status(self):
+        return json.loads(self.admin("--json", "status"))
+
+    def wait_until_users_are_supported(self):
+        until(lambda: self.status()["node"]["cluster_version"] >= 2)
+
+    def enable(self):
+        self.wait_until_users_are_supported()
+        self.call("auth/user/add", name="root", password="root-secret")
+        self.call("auth/user/grant", user="root", role="root")
+        self.call("auth/enable")

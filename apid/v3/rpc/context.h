@@ -38,6 +38,7 @@ struct v3 {
     uint64_t election_timeout_ms;
     size_t request_max; /* Maximum size of a request in its protobuf encoding. */
     size_t txn_ops_max; /* --max-txn-ops */
+    bool uses_bcrypt;   /* true with --password-hash bcrypt */
     /* Limit on the total decompressed size of the requests in progress (decompressed_bytes). */
     size_t decompressed_max;
     size_t responses_max;                   /* Limit on the total size of unsent responses. */

@@ -95,6 +95,7 @@ enum v3_code {
     X(BAD_AUTH_CHANGE, INVALID_ARGUMENT, "etcdserver: invalid auth management")                    \
     X(BAD_NAME, INVALID_ARGUMENT,                                                                  \
       "etcdserver: a name must be at most 256 bytes of UTF-8 without control characters")          \
+    X(BCRYPT_PASSWORD, INVALID_ARGUMENT, "etcdserver: bcrypt requires a password of at most 72 bytes without NUL") \
     X(LONG_PASSWORD, INVALID_ARGUMENT, "etcdserver: password is longer than 1024 bytes")           \
     X(BAD_HASH, INVALID_ARGUMENT,                                                                  \
       "etcdserver: hashedPassword must be a base64-encoded bcrypt hash with a cost of 4 to 14")    \

@@ -176,6 +176,8 @@ static void set_password(struct rpc *rpc, struct ms_auth_change change, struct v
         propose_with_hash(rpc, &change, hashed_password);
     } else if (password.len_bytes == 0) {
         propose_change(rpc, &change);
+    } else if (rpc->v3->uses_bcrypt && !ms_password_fits_bcrypt(rpc_auth_bytes(password))) {
+        rpc_reject(rpc, V3_ERROR_BCRYPT_PASSWORD);
     } else if (rpc_alloc_state(rpc, sizeof(change)) != NULL &&
                (call = rpc_begin_auth_call(rpc, on_hashed)) != NULL) {
         *(struct ms_auth_change *)rpc->state = change;

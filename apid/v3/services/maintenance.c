@@ -136,7 +136,7 @@ static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
 
 static void respond_with_status(struct rpc *rpc, const struct store_result *result)
 {
-    const int64_t used_bytes = (int64_t)gauge(rpc, MS_METRIC_STORE_BYTES);
+    const int64_t size_bytes = (int64_t)gauge(rpc, MS_METRIC_DB_BYTES);
     struct v3_status_response response;
     struct store_health health;
     struct v3_list errors = {0};
@@ -150,13 +150,14 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
     response = (struct v3_status_response){
         .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
         .version = V3_TEXT(REST_ETCD_VERSION),
-        .db_size = used_bytes,
+        .db_size = size_bytes,
         .leader = rpc->v3->raft.leader,
         .raft_index = rpc->v3->raft.commit,
         .raft_term = rpc->v3->raft.term,
         .raft_applied_index = health.applied,
-        .db_size_in_use = used_bytes,
+        .db_size_in_use = size_bytes,
         .is_learner = rpc->v3->raft.is_learner != 0,
+        .db_size_quota = (int64_t)gauge(rpc, MS_METRIC_QUOTA_BYTES),
     };
     response.errors.items = errors.items;
     response.errors.count = errors.count;

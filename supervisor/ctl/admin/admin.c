@@ -179,7 +179,7 @@ static int hash_new_password(const struct arguments *arguments, char hash[MS_PAS
     if (rc == MS_OK && password.len_bytes > MS_PASSWORD_BYTES_MAX) {
         rc = ms_err_set(err, MS_EUSAGE, 0, "the new password is longer than %d bytes",
                         MS_PASSWORD_BYTES_MAX);
-    } else if (rc == MS_OK && ms_password_hash(password, hash) != MS_OK) {
+    } else if (rc == MS_OK && ms_password_hash(password, 0, hash) != MS_OK) {
         rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory while hashing the password");
     }
     explicit_bzero(&root, sizeof(root));

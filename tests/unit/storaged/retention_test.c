@@ -70,6 +70,27 @@ Test(retention, steady_writes_keep_little_more_than_the_period)
     }
 }
 
+Test(retention, with_a_count_of_one_only_the_period_matters)
+{
+    config.history = 1;
+    input.compact_revision = 2;
+    overwrite(2, 1);
+    cr_assert_eq(decide_after(0).revision, 0);
+    cr_assert_eq(decide_after(PERIOD_MS).revision, 3);
+    input.compact_revision = 3;
+    cr_assert_eq(decide_after(PERIOD_MS).revision, 0);
+}
+
+Test(retention, with_the_largest_count_only_a_lack_of_space_compacts)
+{
+    config.history = INT64_MAX;
+    overwrite(40, MIB);
+    (void)decide_after(0);
+    cr_assert_eq(decide_after(100 * PERIOD_MS).revision, 0);
+    input.is_full = true;
+    cr_assert_eq(decide_after(0).revision, 41);
+}
+
 Test(retention, a_longer_period_applies_at_once)
 {
     overwrite(99, 1);

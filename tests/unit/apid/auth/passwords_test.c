@@ -31,7 +31,7 @@ static void set_up(void)
     fixture_init();
     cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "root", HASH), MS_RESULT_OK);
     cr_assert_eq(change(MS_AUTH_CHANGE_PASSWORD, "alice", HASH), MS_RESULT_OK);
-    cr_assert_eq(passwords_create(fixture.apid.http, &passwords, NULL), MS_OK);
+    cr_assert_eq(passwords_create(fixture.apid.http, 0, &passwords, NULL), MS_OK);
 }
 
 static void tear_down(void)
