@@ -30,6 +30,8 @@ enum member_offset {
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
      MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
+/* This flag exists only in the encoding. */
+#define FLAG_HAS_NAME 64u
 
 static size_t url_bytes(const struct ms_conf_member *member)
 {
@@ -41,13 +43,20 @@ static size_t client_urls_bytes(const struct ms_conf_member *member)
     return strnlen(member->client_urls, sizeof(member->client_urls) - 1);
 }
 
+/* Returns the encoded size of the member's name, including its length byte. */
+static size_t name_field_bytes(const struct ms_conf_member *member)
+{
+    return member->name[0] != '\0' ? 1 + strnlen(member->name, sizeof(member->name) - 1) : 0;
+}
+
 size_t ms_conf_state_encoded_bytes(const struct ms_conf_state *conf)
 {
     size_t total = HEADER_BYTES;
 
     assert(conf->member_count <= MS_STATUS_MEMBERS_MAX);
     for (uint32_t i = 0; i < conf->member_count; i++) {
-        total += MEMBER_BYTES + url_bytes(&conf->members[i]) + client_urls_bytes(&conf->members[i]);
+        total += MEMBER_BYTES + url_bytes(&conf->members[i]) +
+                 client_urls_bytes(&conf->members[i]) + name_field_bytes(&conf->members[i]);
     }
     return total;
 }
@@ -66,17 +75,38 @@ void ms_conf_state_encode(const struct ms_conf_state *conf, uint8_t *dst)
         const struct ms_conf_member *member = &conf->members[i];
         size_t len_url = url_bytes(member);
         size_t len_client_urls = client_urls_bytes(member);
+        size_t len_name_field = name_field_bytes(member);
 
         ms_le_put_u64(dst + OFFSET_ID, member->id);
         ms_le_put_u64(dst + OFFSET_DATA_ID, member->data_id);
-        ms_le_put_u32(dst + OFFSET_FLAGS, member->flags);
+        ms_le_put_u32(dst + OFFSET_FLAGS, member->flags | (len_name_field > 0 ? FLAG_HAS_NAME : 0));
         ms_le_put_u16(dst + OFFSET_URL_BYTES, (uint16_t)len_url);
         ms_le_put_u16(dst + OFFSET_CLIENT_URLS_BYTES, (uint16_t)len_client_urls);
         dst += MEMBER_BYTES;
         memcpy(dst, member->peer_url, len_url);
         memcpy(dst + len_url, member->client_urls, len_client_urls);
         dst += len_url + len_client_urls;
+        if (len_name_field > 0) {
+            dst[0] = (uint8_t)(len_name_field - 1);
+            memcpy(dst + 1, member->name, len_name_field - 1);
+            dst += len_name_field;
+        }
     }
+}
+
+/* Decodes the name at data + at into *out. Returns the offset after it, or 0 if it is invalid. */
+static size_t decode_name(const uint8_t *data, size_t len_bytes, size_t at,
+                          struct ms_conf_member *out)
+{
+    const size_t len_name = at < len_bytes ? data[at] : 0;
+
+    if (len_name == 0 || len_name >= sizeof(out->name) || len_name >= len_bytes - at ||
+        memchr(data + at + 1, 0, len_name) != NULL) {
+        return 0;
+    }
+    memcpy(out->name, data + at + 1, len_name);
+    out->name[len_name] = '\0';
+    return at + 1 + len_name;
 }
 
 /*
@@ -95,7 +125,7 @@ static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_con
     len_client_urls = ms_le_get_u16(data + OFFSET_CLIENT_URLS_BYTES);
     out->id = ms_le_get_u64(data + OFFSET_ID);
     out->data_id = ms_le_get_u64(data + OFFSET_DATA_ID);
-    out->flags = ms_le_get_u32(data + OFFSET_FLAGS);
+    out->flags = ms_le_get_u32(data + OFFSET_FLAGS) & ~FLAG_HAS_NAME;
     if (out->id == 0 || out->flags == 0 || (out->flags & ~(uint32_t)FLAGS_ALL) != 0 ||
         len_url >= sizeof(out->peer_url) || len_client_urls >= sizeof(out->client_urls) ||
         len_url + len_client_urls > len_bytes - MEMBER_BYTES ||
@@ -106,6 +136,9 @@ static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_con
     out->peer_url[len_url] = '\0';
     memcpy(out->client_urls, data + MEMBER_BYTES + len_url, len_client_urls);
     out->client_urls[len_client_urls] = '\0';
+    if ((ms_le_get_u32(data + OFFSET_FLAGS) & FLAG_HAS_NAME) != 0) {
+        return decode_name(data, len_bytes, MEMBER_BYTES + len_url + len_client_urls, out);
+    }
     return MEMBER_BYTES + len_url + len_client_urls;
 }
 

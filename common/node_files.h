@@ -7,4 +7,11 @@
 #define MS_NODE_DIR_WAL       "wal"          /* the Raft log with --raft-log wal */
 #define MS_NODE_DIR_ROCKS_LOG "raft-rocksdb" /* the Raft log with --raft-log rocksdb */
 
+#define MS_NODE_DIR_ROCKS_STATE "state-rocksdb"
+#define MS_NODE_DIR_SNAPSHOTS   "snap"
+#define MS_NODE_DIR_PLACEHOLDER "placeholder-state"
+#define MS_NODE_FILE_CHECKPOINT "memory-checkpoint"
+#define MS_NODE_FILE_QUARANTINE "quarantine"
+#define MS_NODE_FILE_COPIED     "state-copied"
+
 #endif

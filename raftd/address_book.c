@@ -5,6 +5,8 @@
  *        0    8  conf_index of the sender's membership
  *        8    .  peer URL, a zero byte, client URLs
  *
+ * A node that has a name first sends it in a PEERS_CONTROL_NAME message, which holds only the name.
+ *
  * If two members both move to new peer URLs, each knows only the other's old URL, so a third node
  * must pass on the new URLs. A node that is connected to a moved member therefore sends a
  * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout:
@@ -14,6 +16,7 @@
  */
 #include "raftd/address_book.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/clock.h"
@@ -28,6 +31,7 @@ void address_book_init(struct address_book *book, const struct ms_config *config
 {
     *book = (struct address_book){.network = network, .admission = admission};
     ms_client_urls_of(config, book->client_urls);
+    (void)snprintf(book->name, sizeof(book->name), "%s", ms_config_name(config));
 }
 
 static struct member_address *find_address(struct address_book *book, node_id id)
@@ -73,7 +77,7 @@ static size_t merge_address(const struct member_address *address, bool is_newer,
     while (contact < contacts + count && contact->id != address->id) {
         contact++;
     }
-    if (contact == contacts + ADMISSION_CONTACTS_MAX) {
+    if (contact == contacts + ADMISSION_CONTACTS_MAX || address->url[0] == '\0') {
         return count;
     }
     if (contact == contacts + count) {
@@ -109,12 +113,14 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         if (address->id != 0 &&
             (is_newer || membership_find(&book->admission->conf, address->id) != NULL)) {
             count = merge_address(address, is_newer, contacts, count);
-            status_writer_set_fallback_client_urls(status_writer, address->id,
-                                                   address->client_urls);
+            status_writer_set_fallbacks(status_writer, address->id, address->client_urls,
+                                        address->name);
         } else {
             address->id = 0;
         }
     }
+    status_writer_set_fallbacks(status_writer, book->admission->self, book->client_urls,
+                                book->name);
     if (network->set_members(network->peers, contacts, count, &err) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "cannot set up the connection to a member", &err);
     }
@@ -130,19 +136,36 @@ const char *address_book_client_urls(struct address_book *book, node_id id)
     return address != NULL ? address->client_urls : "";
 }
 
+const char *address_book_name(struct address_book *book, node_id id)
+{
+    const struct member_address *address = find_address(book, id);
+
+    if (id == book->admission->self) {
+        return book->name;
+    }
+    return address != NULL ? address->name : "";
+}
+
 void address_book_advertise(const struct address_book *book, node_id peer, raft_index conf_index)
 {
     uint8_t control[ADDRESS_URL_AT + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
-    size_t url_bytes = strlen(book->admission->own_url) + 1;
+    char url[MS_PEER_URL_BYTES];
     size_t urls_bytes = strlen(book->client_urls);
+    size_t url_bytes;
 
+    admission_advertised_url(book->admission, url);
+    url_bytes = strlen(url) + 1;
     ms_le_put_u64(control, conf_index);
-    memcpy(control + ADDRESS_URL_AT, book->admission->own_url, url_bytes);
+    memcpy(control + ADDRESS_URL_AT, url, url_bytes);
     memcpy(control + ADDRESS_URL_AT + url_bytes, book->client_urls, urls_bytes);
     /*
      * Ignore a send failure. If the connection's buffer cannot hold this message, it cannot hold
      * Raft messages either, and the connection will be closed.
      */
+    if (book->name[0] != '\0') {
+        (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_NAME,
+                                         (const uint8_t *)book->name, strlen(book->name));
+    }
     (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_ADDRESS, control,
                                      ADDRESS_URL_AT + url_bytes + urls_bytes);
 }
@@ -182,7 +205,25 @@ int address_book_handle_address(struct address_book *book, node_id from, const u
          */
         return MS_EDROPPED;
     }
+    memcpy(advertised.name, address->name, sizeof(advertised.name));
     *address = advertised;
+    return MS_OK;
+}
+
+int address_book_handle_name(struct address_book *book, node_id from, const uint8_t *data,
+                             size_t len_bytes)
+{
+    struct member_address *address;
+
+    if (!ms_member_name_is_valid((const char *)data, len_bytes)) {
+        return MS_EPROTO;
+    }
+    address = address_for(book, from);
+    if (address == NULL) {
+        return MS_EDROPPED;
+    }
+    memset(address->name, 0, sizeof(address->name));
+    memcpy(address->name, data, len_bytes);
     return MS_OK;
 }
 
@@ -224,7 +265,7 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
          * Pass on only the addresses of connected members. The address of a disconnected member
          * might be stale, and could overwrite a correct address on the receiver.
          */
-        if (address != NULL && strcmp(address->url, conf->members[i].peer_url) != 0 &&
+        if (address != NULL && !ms_peer_urls_overlap(address->url, conf->members[i].peer_url) &&
             peers_network_is_connected(book->network, address->id)) {
             broadcast_address(book, address);
         }

@@ -14,7 +14,7 @@
 #include "raftd/member/admission.h"
 #include "raftd/status_writer.h"
 
-/* The peer URL and client URLs that a member advertised for itself. */
+/* The peer URL, client URLs and name that a member advertised for itself. */
 struct member_address {
     node_id id; /* 0 if the slot is unused. */
     /*
@@ -24,6 +24,7 @@ struct member_address {
     raft_index conf_index;
     char url[MS_PEER_URL_BYTES];
     char client_urls[MS_CLIENT_URLS_BYTES];
+    char name[MS_MEMBER_NAME_BYTES];
 };
 
 struct address_book {
@@ -31,6 +32,7 @@ struct address_book {
     /* Provides this node's id and URL, and the list of cluster members. */
     const struct admission *admission;
     char client_urls[MS_CLIENT_URLS_BYTES]; /* This node's client URLs. */
+    char name[MS_MEMBER_NAME_BYTES];        /* This node's name, or empty. */
     struct member_address addresses[MS_STATUS_MEMBERS_MAX];
     /* Time at which this node next tells the other members about changed peer URLs (gossip). */
     struct ms_instant gossip_at;
@@ -76,5 +78,15 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now);
  * member is already connected or the address book is full.
  */
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
+
+/* Returns the name that a member advertised, or "". */
+const char *address_book_name(struct address_book *book, node_id id);
+
+/*
+ * Handles a PEERS_CONTROL_NAME message. Returns MS_EPROTO if it is malformed, or MS_EDROPPED if the
+ * address book is full.
+ */
+int address_book_handle_name(struct address_book *book, node_id from, const uint8_t *data,
+                             size_t len_bytes);
 
 #endif

@@ -69,6 +69,20 @@ static const char *advertised_client_urls(void *ctx, node_id peer)
     return address_book_client_urls(&node->addresses, peer);
 }
 
+static const char *advertised_name(void *ctx, node_id peer)
+{
+    struct raftd_node *node = ctx;
+
+    return address_book_name(&node->addresses, peer);
+}
+
+static uint32_t applied_cluster_version(void *ctx)
+{
+    const struct raftd_node *node = ctx;
+
+    return node->version.current;
+}
+
 /* Returns true if the change removes this node or demotes it to a learner. */
 static bool removes_own_vote(const struct raftd_node *node, const struct raft_conf_change *change)
 {
@@ -216,23 +230,26 @@ static bool has_caught_up(void *ctx, node_id peer, raft_index index)
 
 int raftd_node_create_modules(struct raftd_node *node)
 {
-    const struct member_service_options members = {.self = node->config.id,
-                                                   .incarnation_id = node->options.incarnation_id,
-                                                   .election_timeout_ms =
-                                                       node->config.election_timeout_ms,
-                                                   .uses_tls = node->options.uses_tls,
-                                                   .calls = {.status = core_status,
-                                                             .membership = applied_membership,
-                                                             .is_connected = peer_is_active,
-                                                             .is_established = is_established,
-                                                             .data_id = advertised_data_id,
-                                                             .client_urls = advertised_client_urls,
-                                                             .propose = propose_change,
-                                                             .transfer = transfer_leader,
-                                                             .propose_empty = propose_empty,
-                                                             .send_control = send_control,
-                                                             .respond = respond_to_member_request,
-                                                             .ctx = node}};
+    const struct member_service_options members = {
+        .self = node->config.id,
+        .incarnation_id = node->options.incarnation_id,
+        .election_timeout_ms = node->config.election_timeout_ms,
+        .security = ms_config_peer_security(&node->config),
+        .allows_quorum_loss = !node->config.strict_reconfig_check,
+        .calls = {.status = core_status,
+                  .membership = applied_membership,
+                  .is_connected = peer_is_active,
+                  .is_established = is_established,
+                  .data_id = advertised_data_id,
+                  .client_urls = advertised_client_urls,
+                  .name = advertised_name,
+                  .cluster_version = applied_cluster_version,
+                  .propose = propose_change,
+                  .transfer = transfer_leader,
+                  .propose_empty = propose_empty,
+                  .send_control = send_control,
+                  .respond = respond_to_member_request,
+                  .ctx = node}};
     const struct snapshot_exchange_options snapshots = {.alloc = &node->alloc,
                                                         .network = &node->options.network,
                                                         .bytes_per_second =

@@ -160,7 +160,9 @@ static bool was_removed(const struct raftd_node *node)
  */
 static bool may_run(struct raftd_node *node)
 {
-    const bool is_joining = node->config.join != 0 && !was_removed(node);
+    const raft_index join_index = node->config.join_index;
+    const bool has_joined = join_index != 0 && node->membership.index >= join_index;
+    const bool is_joining = node->config.join != 0 && !has_joined && !was_removed(node);
 
     if (membership_find(&node->membership.conf, node->config.id) != NULL || is_joining ||
         node->membership.conf.member_count == 0) {

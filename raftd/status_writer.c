@@ -19,14 +19,19 @@ void status_writer_set_members(struct status_writer *status_writer,
     status_writer->members_changed = true;
 }
 
-void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
-                                            const char urls[static MS_CLIENT_URLS_BYTES])
+void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id,
+                                 const char urls[static MS_CLIENT_URLS_BYTES],
+                                 const char name[static MS_MEMBER_NAME_BYTES])
 {
     for (uint32_t i = 0; i < status_writer->status.member_count; i++) {
         struct ms_status_member *member = &status_writer->status.members[i];
 
         if (member->id == id && member->client_urls[0] == '\0') {
             memcpy(member->client_urls, urls, sizeof(member->client_urls));
+            status_writer->members_changed = true;
+        }
+        if (member->id == id && member->name[0] == '\0') {
+            memcpy(member->name, name, sizeof(member->name));
             status_writer->members_changed = true;
         }
     }

@@ -59,11 +59,12 @@ void status_writer_set_members(struct status_writer *status_writer,
                                const struct membership *membership);
 
 /*
- * Publishes the client URLs that a member advertised. Does nothing if the membership already has
- * client URLs for that member, because the advertised URLs are only a fallback.
+ * Publishes the client URLs and the name that a member advertised. They are only a fallback, so
+ * each is ignored if the membership already has a value for it.
  */
-void status_writer_set_fallback_client_urls(struct status_writer *status_writer, node_id id,
-                                            const char urls[static MS_CLIENT_URLS_BYTES]);
+void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id,
+                                 const char urls[static MS_CLIENT_URLS_BYTES],
+                                 const char name[static MS_MEMBER_NAME_BYTES]);
 
 /* Writes the status page and the metrics if any value changed since the last call. */
 void status_writer_update(struct status_writer *status_writer,

@@ -1,6 +1,6 @@
 /*
  * Warns about a client port that other machines can reach without authentication, or over which
- * they would send passwords without TLS.
+ * they would send passwords without TLS. Also warns about an unprotected peer port.
  *
  * Whether authentication is enabled is replicated state, which a node learns only by applying its
  * Raft log. The warning about missing authentication therefore waits until the node has caught up.
@@ -46,6 +46,11 @@ void exposure_check(struct supervisor *s)
     const bool is_current = has_caught_up(s);
     const bool has_logins = storaged_gauge(s, MS_METRIC_AUTH_ENABLED) != 0;
 
+    report(s, MS_METRIC_PEERS_UNPROTECTED,
+           ms_config_peer_security(&s->config) == MS_PEERS_PLAINTEXT &&
+               listener_set_is_exposed(&s->listeners.peer),
+           "the peer port listens beyond loopback without TLS, so anyone who can reach it can read "
+           "and change all data; set --peer-tls-cert or --cluster-key-file");
     if (has_logins || s->auth_seen_at.ns == 0) {
         s->auth_seen_at = now;
     }

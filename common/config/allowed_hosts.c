@@ -59,7 +59,7 @@ void ms_allowed_hosts_of(const struct ms_config *config, char dst[static MS_ALLO
     if (gethostname(machine, sizeof(machine)) == 0) {
         append(dst, machine);
     }
-    if (ms_config_own_url(config, peer_url, sizeof(peer_url)) == MS_OK) {
+    if (ms_config_own_urls(config, peer_url) == MS_OK) {
         append_url_hosts(dst, peer_url);
     }
     append(dst, config->listen);

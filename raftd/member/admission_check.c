@@ -24,8 +24,10 @@ static enum peers_rejection reject_cluster(struct admission *admission,
     admission_record_conflict(admission, peer_hello->from, peer_hello->cluster_id, now);
     if (admission->bootstrapping) {
         admission_print_list(admission, list, sizeof(list));
-        (void)snprintf(text, text_bytes, "member %" PRIu64 " was started with --cluster %s",
-                       admission->self, list);
+        (void)snprintf(
+            text, text_bytes, "member %" PRIu64 " was started with %s %s", admission->self,
+            admission->finds_id ? "another cluster token, or with other peer URLs:" : "--cluster",
+            list);
     } else {
         (void)snprintf(text, text_bytes, "member %" PRIu64 " belongs to cluster %016" PRIx64,
                        admission->self, admission_own_cluster(admission));
@@ -61,7 +63,8 @@ static enum peers_rejection check_while_joining(struct admission *admission,
         return PEERS_REJECTED_UNKNOWN_PEER;
     }
     if (admission_is_listed(admission, peer_hello->from)) {
-        admission->peer_cluster_ids[peer_hello->from - 1] = peer_hello->cluster_id;
+        admission->peer_cluster_ids[admission_position(admission, peer_hello->from)] =
+            peer_hello->cluster_id;
     }
     return PEERS_ADMITTED;
 }

@@ -226,7 +226,7 @@ void member_service_submit(struct member_service *service, const struct member_r
         return;
     }
     memcpy(pending.goal.peer_url, url, url_bytes);
-    if (member_rules_check(&pending.goal, service->options.uses_tls, text) != MS_MEMBER_OK) {
+    if (member_rules_check(&pending.goal, service->options.security, text) != MS_MEMBER_OK) {
         send_response(service, requester, request->request, MS_MEMBER_INVALID, text);
         return;
     }

@@ -51,3 +51,8 @@ void peers_warn_limited(struct peers *peers, enum peer_warning kind, const char 
            MS_F_U64("suppressed", peers->warnings_suppressed[kind]));
     peers->warnings_suppressed[kind] = 0;
 }
+
+bool peers_is_loopback_only(const struct peers *peers)
+{
+    return !peers->options.uses_tls && !peers->options.allows_plaintext;
+}

@@ -186,11 +186,14 @@ const struct ctl_command ctl_commands[] = {
      .run = ctl_backup},
 
     {{"restore", NULL, 1, ANY, "restore FILE|DIR/N...",
-      .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(STORAGE) |
-                 OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) | OPTION(JSON)},
+      .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(NODE_DIR) | OPTION(NAME) |
+                 OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) |
+                 OPTION(STORAGE) | OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) |
+                 OPTION(JSON)},
      "create a new --data-dir from a backup",
      "The source may also be the data directory of a surviving member. If several\nsources are "
-     "given, the one with the most up-to-date log is used.\n",
+     "given, the one with the most up-to-date log is used.\n"
+     "\nWith --name or an --initial-* option, --data-dir is used as it is, as by etcdutl.\n",
      .run = ctl_restore},
     {{"check", NULL, 1, 1, "check DIR|FILE", .options = OPTION(JSON)},
      "check a data directory or backup for corruption",

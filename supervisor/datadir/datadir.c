@@ -48,6 +48,7 @@ struct identity {
     uint64_t data_id;
     char storage[16];
     char raft_log[16];
+    bool has_id;
     bool used;
 };
 
@@ -178,7 +179,7 @@ static int write_identity(const struct datadir *datadir, const struct ms_config 
     len = snprintf(text, sizeof(text),
                    "format = %" PRIu64 "\nid = %" PRIu64 "\ndata-id = %0*" PRIx64
                    "\nstorage = %s\nraft-log = %s\n%s",
-                   format, config->id, DATA_ID_DIGITS, datadir->data_id,
+                   format, datadir->id, DATA_ID_DIGITS, datadir->data_id,
                    storage_name(config->storage), raft_log_name(config->raft_log),
                    used ? "used = yes\n" : "");
     fd = openat(dir_fd, IDENTITY_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
@@ -263,6 +264,7 @@ static bool parse_line(char *line, struct identity *out)
         return ms_decimal_parse(value, strlen(value), &out->format);
     }
     if (strcmp(line, "id") == 0) {
+        out->has_id = true;
         return ms_decimal_parse(value, strlen(value), &out->id);
     }
     if (strcmp(line, "data-id") == 0) {
@@ -303,7 +305,7 @@ static int parse_identity(char *text, const char *node_dir, struct identity *out
             return ms_version_check_cluster(out->format, node_dir, err);
         }
     }
-    if (out->format == 0 || out->id == 0 || out->data_id == 0 || out->storage[0] == '\0' ||
+    if (out->format == 0 || !out->has_id || out->data_id == 0 || out->storage[0] == '\0' ||
         out->raft_log[0] == '\0') {
         return ms_err_set(err, MS_ECORRUPT, 0, "%s/%s is incomplete", node_dir, IDENTITY_NAME);
     }
@@ -321,7 +323,7 @@ static int load_identity(int dir_fd, const char *node_dir, struct identity *out,
 static int compare_identity(const struct identity *found, const struct ms_config *config,
                             struct ms_err *err)
 {
-    if (found->id != config->id) {
+    if (found->id != config->id && (found->id != 0 || found->used)) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "data dir %s belongs to --id %" PRIu64 ", not to --id %" PRIu64,
                           config->node_dir, found->id, config->id);
@@ -376,12 +378,15 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
         datadir->data_id = found.data_id;
         datadir->was_used = found.used;
     }
+    if (rc == MS_OK && found.id != config->id) {
+        rc = write_identity(datadir, config, found.format, false, err);
+    }
     return rc;
 }
 
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
-    struct datadir opened = {.dir_fd = -1, .lock_fd = -1};
+    struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .id = config->id};
     struct identity found;
     int rc;
 
@@ -524,6 +529,12 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
     }
     (void)flock(datadir->dir_fd, LOCK_UN);
     return rc;
+}
+
+int datadir_write_id(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
+{
+    datadir->id = config->id;
+    return check_identity(datadir, config, err);
 }
 
 void datadir_remove_memory_dirs(const struct ms_config *config)

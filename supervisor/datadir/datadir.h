@@ -18,8 +18,9 @@
  * format is the cluster version that the directory requires (common/identity_file.h). data-id is a
  * random number generated when the directory is created. If a node's data-id changes, the other
  * members know that the node has lost its log and its votes. The "used" line is added later, once
- * the node has applied entries.
+ * the node has applied entries. The id is 0 while a node has not found its id yet.
  *
+ * members_file.h and supervisor/force_new_cluster.h describe further files of the supervisor.
  * Everything else in the directory belongs to storaged. This module never deletes files.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
@@ -31,6 +32,9 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
+/* The subdirectory in which `metastorectl restore` works, if the data directory already exists. */
+#define DATADIR_RESTORE_NAME ".restore"
+
 struct datadir {
     int dir_fd; /* Descriptor of the data directory, owned by this struct. */
     /*
@@ -38,6 +42,7 @@ struct datadir {
      * duplicate of this descriptor is closed.
      */
     int lock_fd;
+    uint64_t id;      /* The member id in the identity file. */
     uint64_t data_id; /* Random id of the data directory. Never 0. */
     /*
      * True if this node has ever applied log entries. If such a node has an empty Raft log, the
@@ -95,6 +100,12 @@ int datadir_sync(const char *path, struct ms_err *err);
  */
 int datadir_write_used(const struct datadir *datadir, const struct ms_config *config,
                        struct ms_err *err);
+
+/*
+ * Durably records config->id in a directory that was opened before the id was known. Returns the
+ * same errors as datadir_open().
+ */
+int datadir_write_id(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 
 /* Removes the memory engine's directories if they are empty. All workers must have exited. */
 void datadir_remove_memory_dirs(const struct ms_config *config);

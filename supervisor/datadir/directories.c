@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -71,4 +72,20 @@ int directories_sync_parents(const char *dir, struct ms_err *err)
     int rc = datadir_sync("/", err);
 
     return rc == MS_OK ? visit_parents(dir, datadir_sync, err) : rc;
+}
+
+static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+    (void)st;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+int directories_remove(const char *path, struct ms_err *err)
+{
+    if (nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT) {
+        return ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
+    }
+    return MS_OK;
 }

@@ -13,4 +13,10 @@ int directories_create(const char *dir, struct ms_err *err);
 /* Syncs every ancestor of dir, so that dir survives a power failure. Returns MS_EIO on failure. */
 int directories_sync_parents(const char *dir, struct ms_err *err);
 
+/*
+ * Removes a file, or a directory with everything in it, if it exists. Symbolic links are not
+ * followed. Returns MS_EIO on failure.
+ */
+int directories_remove(const char *path, struct ms_err *err);
+
 #endif

@@ -122,7 +122,11 @@ function lag({id}, {metrics, leader, self}) {
 }
 
 const memberRow = (member, node) => [
-    [h('strong', `node ${member.id}`), member.id === node.self && h('span.muted', ' · this node')],
+    [
+        h('strong', `node ${member.id}`),
+        member.name && member.name !== `node${member.id}` && ` · ${member.name}`,
+        member.id === node.self && h('span.muted', ' · this node'),
+    ],
     member.id === node.leader
         ? badge('leader', 'accent') : badge(member.isLearner ? 'learner' : 'voter'),
     lag(member, node),

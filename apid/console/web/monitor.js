@@ -8,8 +8,9 @@ const POLL_MS = 1000;
 const LIMITS = {deadlineMs: 4000};
 const RETENTION_MS = 15 * 60 * 1000;
 
-const memberOf = ({ID, peerURLs, clientURLs = [], isLearner = false}) => ({
+const memberOf = ({ID, name = '', peerURLs, clientURLs = [], isLearner = false}) => ({
     id: ID,
+    name,
     peerUrl: peerURLs[0],
     clientUrl: clientURLs.find((url) => /^https?:\/\//.test(url)),
     isLearner,

@@ -43,6 +43,7 @@ struct v3 {
     size_t decompressed_max;
     size_t responses_max;                   /* Limit on the total size of unsent responses. */
     char client_urls[MS_CLIENT_URLS_BYTES]; /* Comma-separated client URLs of this member. */
+    uint64_t max_learners;                  /* The value of --max-learners. */
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
     struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */

@@ -2,37 +2,18 @@
  * The Cluster service. The leader validates membership changes, and this file maps its result codes
  * to etcd's errors.
  */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "apid/v3/services/services.h"
 
-#define NAME_BYTES 32
-
 /* ---- listing members ---- */
 
-/*
- * Fills in a member's name and client URLs. As in etcd, both are empty for a member that has never
- * started.
- */
-static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *member,
-                                struct v3_member *out)
+/* Splits a comma-separated list of URLs. Returns false if the arena is full. */
+static bool split_urls(struct rpc *rpc, const char *text, struct v3_list *out)
 {
-    const bool is_self = member->id == rpc->v3->raft.self;
-    const char *text = is_self ? rpc->v3->client_urls : member->client_urls;
-    char *name = v3_arena_alloc(&rpc->arena, NAME_BYTES);
-    struct v3_list urls = {0};
-
-    if (name == NULL) {
-        return false;
-    }
-    if (text[0] != '\0') {
-        (void)snprintf(name, NAME_BYTES, "node%" PRIu64, member->id);
-    }
     while (text[0] != '\0') {
         const size_t url_bytes = strcspn(text, ",");
-        struct v3_span *url = v3_list_add(&rpc->arena, &urls, sizeof(*url));
+        struct v3_span *url = v3_list_add(&rpc->arena, out, sizeof(*url));
 
         if (url == NULL) {
             return false;
@@ -40,25 +21,30 @@ static bool convert_client_info(struct rpc *rpc, const struct ms_status_member *
         *url = (struct v3_span){.data = (const uint8_t *)text, .len_bytes = url_bytes};
         text += url_bytes + (text[url_bytes] == ',');
     }
-    out->name = v3_text(name);
-    out->client_urls.items = urls.items;
-    out->client_urls.count = urls.count;
     return true;
 }
 
+/* As in etcd, the name and the client URLs are empty for a member that has never started. */
 static bool convert_member(struct rpc *rpc, const struct ms_status_member *member,
                            struct v3_member *out)
 {
-    struct v3_span *url = v3_arena_alloc(&rpc->arena, sizeof(*url));
+    const bool is_self = member->id == rpc->v3->raft.self;
+    char *name = v3_arena_alloc(&rpc->arena, MS_MEMBER_NAME_BYTES);
+    struct v3_list peer_urls = {0};
+    struct v3_list client_urls = {0};
 
-    if (url == NULL) {
+    if (name == NULL || !split_urls(rpc, member->peer_url, &peer_urls) ||
+        !split_urls(rpc, is_self ? rpc->v3->client_urls : member->client_urls, &client_urls)) {
         return false;
     }
-    *url = v3_text(member->peer_url);
-    *out = (struct v3_member){.id = member->id,
-                              .peer_urls = {.items = url, .count = 1},
-                              .is_learner = member->role == MS_MEMBER_LEARNER};
-    return convert_client_info(rpc, member, out);
+    ms_status_member_name(member, name);
+    *out =
+        (struct v3_member){.id = member->id,
+                           .name = v3_text(name),
+                           .peer_urls = {.items = peer_urls.items, .count = peer_urls.count},
+                           .client_urls = {.items = client_urls.items, .count = client_urls.count},
+                           .is_learner = member->role == MS_MEMBER_LEARNER};
+    return true;
 }
 
 /*
@@ -181,15 +167,27 @@ static void on_added(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Copies the peer URL from `urls` to *out. Returns false unless `urls` holds exactly one URL and
- * its length is valid.
+ * Joins peer URLs with commas, in the arena. Returns false if there is no URL, or if they are too
+ * long.
  */
-static bool get_single_url(const struct v3_span *urls, size_t count, struct v3_span *out)
+static bool join_urls(struct rpc *rpc, const struct v3_span *urls, size_t count,
+                      struct v3_span *out)
 {
-    if (count != 1 || urls[0].len_bytes == 0 || urls[0].len_bytes >= MS_PEER_URL_BYTES) {
+    uint8_t *text = v3_arena_alloc(&rpc->arena, MS_PEER_URL_BYTES);
+    size_t used = 0;
+
+    if (text == NULL || count == 0) {
         return false;
     }
-    *out = urls[0];
+    for (size_t i = 0; i < count; i++) {
+        if (urls[i].len_bytes == 0 || urls[i].len_bytes >= MS_PEER_URL_BYTES - used) {
+            return false;
+        }
+        memcpy(text + used, urls[i].data, urls[i].len_bytes);
+        used += urls[i].len_bytes;
+        text[used++] = ',';
+    }
+    *out = (struct v3_span){.data = text, .len_bytes = used - 1};
     return true;
 }
 
@@ -204,10 +202,10 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
     struct v3_span url;
     size_t count;
     node_id id = 0;
-    bool has_learner = false;
+    size_t learners = 0;
 
     (void)result;
-    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+    if (!join_urls(rpc, request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }
@@ -217,11 +215,11 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
     }
     for (size_t i = 0; i < count; i++) {
         id = members[i].id > id ? members[i].id : id;
-        has_learner = has_learner || members[i].is_learner;
+        learners += members[i].is_learner ? 1 : 0;
     }
-    if (request->is_learner && has_learner) {
+    if (request->is_learner && learners >= rpc->v3->max_learners) {
         /*
-         * The limit on the number of learners matches etcd's default. It applies only to the etcd
+         * The limit on the number of learners applies only to the etcd
          * v3 API; metastore's other APIs can add more learners.
          */
         rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
@@ -248,7 +246,7 @@ void v3_cluster_update(struct rpc *rpc)
     const struct v3_member_update_request *request = rpc->request;
     struct v3_span url;
 
-    if (!get_single_url(request->peer_urls.items, request->peer_urls.count, &url)) {
+    if (!join_urls(rpc, request->peer_urls.items, request->peer_urls.count, &url)) {
         rpc_reject(rpc, V3_ERROR_BAD_MEMBER_URLS);
         return;
     }

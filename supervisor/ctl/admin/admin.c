@@ -146,6 +146,7 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
 
 int ctl_admin(const struct arguments *arguments)
 {
+    char socket_path[LOCAL_SOCKET_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
     pid_t node = 0;
@@ -154,7 +155,7 @@ int ctl_admin(const struct arguments *arguments)
         return arguments_usage_error(
             arguments, "arguments must not be empty, contain whitespace, or be too long");
     }
-    if (send_command(local_socket(arguments), line, &node, &err) != MS_OK) {
+    if (send_command(local_socket(arguments, socket_path), line, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }
     /*
@@ -188,6 +189,7 @@ static int hash_new_password(const struct arguments *arguments, char hash[MS_PAS
 
 int ctl_reset_root(const struct arguments *arguments)
 {
+    char socket_path[LOCAL_SOCKET_BYTES];
     char hash[MS_PASSWORD_HASH_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
@@ -200,7 +202,7 @@ int ctl_reset_root(const struct arguments *arguments)
     if (rc == MS_OK) {
         (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
                        arguments_has(arguments, OPTION_JSON) ? " --json" : "");
-        rc = send_command(local_socket(arguments), line, &node, &err);
+        rc = send_command(local_socket(arguments, socket_path), line, &node, &err);
     }
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }

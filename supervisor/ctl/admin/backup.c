@@ -178,6 +178,7 @@ static int report(const struct arguments *arguments, json_t *info, struct ms_err
 
 static int back_up(const struct arguments *arguments, int signal_fd, struct ms_err *err)
 {
+    char socket_path[LOCAL_SOCKET_BYTES];
     struct response response = {.fd = -1};
     json_t *info = NULL;
     char line[64];
@@ -193,7 +194,7 @@ static int back_up(const struct arguments *arguments, int signal_fd, struct ms_e
     }
     (void)snprintf(line, sizeof(line), "--json backup --descriptor%s\n",
                    arguments_has(arguments, OPTION_LOCAL) ? " --local" : "");
-    rc = send_command(local_socket(arguments), signal_fd, line, &response, err);
+    rc = send_command(local_socket(arguments, socket_path), signal_fd, line, &response, err);
     if (rc != MS_OK) {
         goto out;
     }
@@ -217,12 +218,13 @@ out:
 
 int ctl_snapshot(const struct arguments *arguments)
 {
+    char socket_path[LOCAL_SOCKET_BYTES];
     struct response response = {.fd = -1};
     struct ms_err err = {0};
     int signal_fd = -1;
 
     if (ctl_signals_open(&signal_fd, &err) != MS_OK ||
-        send_command(local_socket(arguments), signal_fd,
+        send_command(local_socket(arguments, socket_path), signal_fd,
                      arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n",
                      &response, &err) != MS_OK) {
         return ctl_failure(&err);

@@ -8,11 +8,21 @@
 
 #include "supervisor/worker/process.h"
 
-#define ROLE_NAME "offline"
-
 int offline_start(struct offline *out, struct ms_err *err)
 {
-    struct process_fds fds = {.program = -1, .control = -1, .lock = -1};
+    int program_fd;
+    int rc = process_open_self(&program_fd, err);
+
+    if (rc == MS_OK) {
+        rc = offline_start_helper(program_fd, "offline", out, err);
+        (void)close(program_fd);
+    }
+    return rc;
+}
+
+int offline_start_helper(int program_fd, const char *name, struct offline *out, struct ms_err *err)
+{
+    struct process_fds fds = {.program = program_fd, .control = -1, .lock = -1};
     struct offline offline;
     int pair[2];
     int rc = ms_offline_pair(pair, err);
@@ -20,12 +30,8 @@ int offline_start(struct offline *out, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    rc = process_open_self(&fds.program, err);
-    if (rc == MS_OK) {
-        fds.control = pair[1];
-        rc = process_spawn(&fds, ROLE_NAME, &offline.pid, &offline.pidfd, err);
-        (void)close(fds.program);
-    }
+    fds.control = pair[1];
+    rc = process_spawn(&fds, name, &offline.pid, &offline.pidfd, err);
     (void)close(pair[1]);
     if (rc != MS_OK) {
         (void)close(pair[0]);

@@ -19,6 +19,9 @@ struct offline {
 /* Starts the helper process. Returns MS_EIO on failure. */
 int offline_start(struct offline *out, struct ms_err *err);
 
+/* Like offline_start(), but runs the helper `name` of the borrowed executable program_fd. */
+int offline_start_helper(int program_fd, const char *name, struct offline *out, struct ms_err *err);
+
 /* Kills the helper, even in the middle of a request, and reaps it. */
 void offline_stop(struct offline *offline);
 

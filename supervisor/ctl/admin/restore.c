@@ -3,14 +3,15 @@
  *
  * The command builds the data directory under a temporary name next to its final location, and
  * holds the same lock that a node would hold. The directory is renamed once it is complete and
- * durable. The offline helper (see offline.h) writes the storage files.
+ * durable. An existing directory that is used as it is may be a mount point, so the files are then
+ * built inside it and moved up. The offline helper (see offline.h) writes the storage files.
  */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,20 +22,18 @@
 #include "common/dir.h"
 #include "common/exit_codes.h"
 #include "common/file.h"
+#include "common/identity_file.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/file_owner.h"
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/admin/restore_config.h"
 #include "supervisor/ctl/admin/restore_source.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
-
-/* Options that are passed unchanged to the node's configuration parser. */
-static const enum option_id node_options[] = {OPTION_DATA_DIR, OPTION_ID, OPTION_CLUSTER,
-                                              OPTION_STORAGE, OPTION_RAFT_LOG};
-
-#define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
+#include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/members_file.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
@@ -61,59 +60,11 @@ struct restore {
      * the restore.
      */
     size_t present_bytes;
+    bool is_inside; /* True if work_dir is inside the node's directory, which is then `parent`. */
     struct stat owner; /* Holds the user and group that will own the restored data directory. */
 };
 
 /* ---- configuration and target directory ------------------------------------------------------ */
-
-/* Parses the node options as a node would, but ignores the environment. */
-static int load_config(struct restore *restore, struct ms_err *err)
-{
-    const struct arguments *arguments = restore->arguments;
-    /*
-     * Pass a dummy path for the cluster key file. The configuration parser requires that option for
-     * a cluster, but a restore never reads the file.
-     */
-    const char *argv[2 * NODE_OPTION_COUNT + 4] = {"metastorectl", "--cluster-key-file", "/"};
-    char *const none[] = {NULL};
-    enum ms_config_action action;
-    int argc = 3;
-
-    for (size_t i = 0; i < NODE_OPTION_COUNT; i++) {
-        if (arguments_has(arguments, node_options[i])) {
-            argv[argc++] = options_row(node_options[i])->flag;
-            argv[argc++] = arguments->text[node_options[i]];
-        }
-    }
-    return ms_config_load(argc, (char *const *)(uintptr_t)argv, none, &restore->config, &action,
-                          err);
-}
-
-static int list_members(const struct ms_config *config, struct ms_conf_state *out,
-                        struct ms_err *err)
-{
-    uint64_t count = ms_config_cluster_size(config);
-
-    if (count > MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EUSAGE, 0,
-                          "--cluster lists %" PRIu64 " members, but the maximum is %d", count,
-                          MS_STATUS_MEMBERS_MAX);
-    }
-    memset(out, 0, sizeof(*out));
-    out->member_count = (uint32_t)count;
-    for (uint64_t i = 0; i < count; i++) {
-        struct ms_conf_member *member = &out->members[i];
-
-        member->id = i + 1;
-        member->flags = MS_CONF_VOTER;
-        if (ms_config_cluster_url(config, i + 1, member->peer_url, sizeof(member->peer_url)) !=
-            MS_OK) {
-            return ms_err_set(err, MS_EUSAGE, 0, "--cluster: member %" PRIu64 " has an invalid URL",
-                              i + 1);
-        }
-    }
-    return MS_OK;
-}
 
 static int check_build(const struct ms_config *config, struct ms_err *err)
 {
@@ -140,7 +91,10 @@ static int check_empty(const char *node_dir, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    if (ms_dir_next(&dir)) {
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        if (strcmp(dir.name, "lost+found") == 0 || strcmp(dir.name, DATADIR_RESTORE_NAME) == 0) {
+            continue;
+        }
         rc = ms_err_set(err, MS_EEXIST, 0,
                         "%s exists and is not empty; restore can only create a new data directory",
                         node_dir);
@@ -177,6 +131,12 @@ static int name_directories(struct restore *restore, struct ms_err *err)
                        parent_bytes, node_dir, slash + 1);
     struct stat st;
 
+    restore->is_inside = restore_config_is_flat(restore->arguments) && stat(node_dir, &st) == 0;
+    if (restore->is_inside) {
+        parent_bytes = (int)strlen(node_dir);
+        len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%s/" DATADIR_RESTORE_NAME,
+                       node_dir);
+    }
     if (len < 0 || (size_t)len >= sizeof(restore->work_dir)) {
         return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
     }
@@ -284,19 +244,6 @@ static int open_source(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-    (void)st;
-    (void)type;
-    (void)walk;
-    return remove(path);
-}
-
-static int remove_tree(const char *path)
-{
-    return nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
-}
-
 /*
  * Removes the temporary directory left by an interrupted restore. Returns MS_EBUSY if that restore
  * is still running.
@@ -310,11 +257,7 @@ static int remove_leftover(const char *work_dir, struct ms_err *err)
     if (rc == MS_EBUSY) {
         return ms_err_set(err, MS_EBUSY, 0, "another restore is running in %s", work_dir);
     }
-    if (remove_tree(work_dir) != 0 && errno != ENOENT) {
-        return ms_err_set(err, MS_EIO, errno, "cannot remove %s, left by an earlier restore",
-                          work_dir);
-    }
-    return MS_OK;
+    return directories_remove(work_dir, err);
 }
 
 /* Removes the parent directories that this restore created, if they are empty. */
@@ -328,12 +271,44 @@ static void remove_parents(const struct restore *restore)
     }
 }
 
+static int move_up(const struct restore *restore, const char *name, struct ms_err *err)
+{
+    char from[MS_CONFIG_PATH_BYTES + NAME_MAX + 1];
+    char to[MS_CONFIG_PATH_BYTES + NAME_MAX + 1];
+
+    (void)snprintf(from, sizeof(from), "%s/%s", restore->work_dir, name);
+    (void)snprintf(to, sizeof(to), "%s/%s", restore->parent, name);
+    return rename(from, to) == 0 ? datadir_sync(restore->parent, err)
+                                 : ms_err_set(err, MS_EIO, errno, "cannot rename %s", from);
+}
+
+/* Moves the identity file last. Until then, a node rejects the directory as unfinished. */
+static int move_all_up(const struct restore *restore, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, restore->work_dir);
+    int rc = check_empty(restore->parent, err);
+
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        if (strcmp(dir.name, MS_IDENTITY_FILE_NAME) != 0) {
+            rc = move_up(restore, dir.name, err);
+        }
+    }
+    rc = ms_dir_close(&dir, rc, restore->work_dir, err);
+    if (rc == MS_OK) {
+        rc = move_up(restore, MS_IDENTITY_FILE_NAME, err);
+    }
+    return rc == MS_OK ? directories_remove(restore->work_dir, err) : rc;
+}
+
 static int rename_into_place(const struct restore *restore, struct ms_err *err)
 {
     int rc = datadir_sync(restore->work_dir, err);
 
     if (rc != MS_OK) {
         return rc;
+    }
+    if (restore->is_inside) {
+        return move_all_up(restore, err);
     }
     if (rename(restore->work_dir, restore->config.node_dir) != 0) {
         if (errno == ENOTEMPTY || errno == EEXIST) {
@@ -361,6 +336,9 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
     if (rc == MS_OK) {
         rc = datadir_write_used(&datadir, config, err);
     }
+    if (rc == MS_OK && config->finds_id) {
+        rc = members_file_write(config, err);
+    }
     if (rc == MS_OK) {
         restore->request.work = MS_OFFLINE_RESTORE;
         rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
@@ -378,7 +356,7 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
          */
         offline_stop(&restore->offline);
         restore->offline.pid = 0;
-        (void)remove_tree(restore->work_dir);
+        (void)directories_remove(restore->work_dir, NULL);
         remove_parents(restore);
     }
     datadir_close(&datadir);
@@ -439,11 +417,8 @@ static int report(const struct restore *restore, struct ms_err *err)
 
 static int run(struct restore *restore, struct ms_err *err)
 {
-    int rc = load_config(restore, err);
+    int rc = restore_config_load(restore->arguments, &restore->config, &restore->request.conf, err);
 
-    if (rc == MS_OK) {
-        rc = list_members(&restore->config, &restore->request.conf, err);
-    }
     if (rc == MS_OK) {
         rc = check_build(&restore->config, err);
     }
@@ -479,12 +454,14 @@ static int run(struct restore *restore, struct ms_err *err)
 
 int ctl_restore(const struct arguments *arguments)
 {
-    const char *token = arguments_has(arguments, OPTION_TOKEN) ? arguments->text[OPTION_TOKEN] : "";
+    const enum option_id token_option =
+        arguments_has(arguments, OPTION_INITIAL_TOKEN) ? OPTION_INITIAL_TOKEN : OPTION_TOKEN;
+    const char *token = arguments_has(arguments, token_option) ? arguments->text[token_option] : "";
     struct restore *restore;
     struct ms_err err = {0};
     int rc;
 
-    if (!arguments_has(arguments, OPTION_DATA_DIR)) {
+    if (!arguments_has(arguments, OPTION_DATA_DIR) && !arguments_has(arguments, OPTION_NODE_DIR)) {
         return arguments_usage_error(arguments, "--data-dir is required");
     }
     if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {

@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/exit_codes.h"
+#include "supervisor/admin/address.h"
 #include "supervisor/ctl/admin/private.h"
 
 int ctl_failure(const struct ms_err *err)
@@ -48,21 +48,16 @@ int ctl_json_print(const json_t *value)
 int ctl_connect(const char *path, int timeout_s, int *out_fd, struct ms_err *err)
 {
     const struct timeval timeout = {.tv_sec = timeout_s};
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
     int rc = MS_OK;
     int fd;
 
-    if (strlen(path) >= sizeof(address.sun_path)) {
-        return ms_err_set(err, MS_ERANGE, 0, "the path %s is too long for a socket", path);
-    }
-    memcpy(address.sun_path, path, strlen(path) + 1);
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a socket");
     }
     if (setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
-        connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0) {
+        admin_address_connect(fd, path) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot reach a node at %s", path);
         (void)close(fd);
         return rc;

@@ -1,8 +1,11 @@
 #include "supervisor/ctl/cli/local.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/config/config.h"
@@ -18,12 +21,39 @@ static bool default_is_service(void)
     return access(DEFAULT_SOCKET, F_OK) != 0 && access(SERVICE_CONFIG, F_OK) == 0;
 }
 
-const char *local_socket(const struct arguments *arguments)
+/* Writes the path of the admin socket in a data directory to dst. Returns true if it exists. */
+static bool has_socket(const char *dir, char dst[static LOCAL_SOCKET_BYTES])
 {
-    if (arguments->text[OPTION_SOCKET] != NULL) {
-        return arguments->text[OPTION_SOCKET];
+    (void)snprintf(dst, LOCAL_SOCKET_BYTES, "%s/admin.sock", dir);
+    return access(dst, F_OK) == 0;
+}
+
+const char *local_socket(const struct arguments *arguments, char buffer[static LOCAL_SOCKET_BYTES])
+{
+    const char *const dirs[] = {getenv("METASTORE_NODE_DIR"),
+                                getenv("ETCD_DATA_DIR"),
+                                "./data",
+                                "./default.etcd",
+                                "/var/lib/etcd",
+                                "/var/lib/etcd/default"};
+    const char *given = arguments->text[OPTION_SOCKET];
+    const char *usual = default_is_service() ? SERVICE_SOCKET : DEFAULT_SOCKET;
+    struct stat st;
+
+    if (given != NULL && stat(given, &st) == 0 && S_ISDIR(st.st_mode)) {
+        (void)has_socket(given, buffer); /* A missing socket is reported when connecting fails. */
+        return buffer;
     }
-    return default_is_service() ? SERVICE_SOCKET : DEFAULT_SOCKET;
+    if (given != NULL) {
+        return given;
+    }
+    for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
+        if (dirs[i] != NULL && access(usual, F_OK) != 0 && errno == ENOENT &&
+            has_socket(dirs[i], buffer)) {
+            return buffer;
+        }
+    }
+    return usual;
 }
 
 /*

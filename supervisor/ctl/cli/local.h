@@ -1,7 +1,7 @@
 /*
  * Finds the default node, which is used when no endpoint or socket is given. A node that runs in
  * the working directory with default settings takes precedence over the node installed as a system
- * service.
+ * service. If neither has an admin socket, the data directories that etcd usually has are searched.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 #define METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
@@ -10,12 +10,13 @@
 #include "supervisor/ctl/cli/arguments.h"
 
 #define LOCAL_ENDPOINTS_BYTES 512
+#define LOCAL_SOCKET_BYTES    4096
 
 /*
  * Returns the admin socket path given by --socket or the environment, or else the default node's
- * socket path.
+ * socket path. --socket may also name a data directory. The result may point to `buffer`.
  */
-const char *local_socket(const struct arguments *arguments);
+const char *local_socket(const struct arguments *arguments, char buffer[static LOCAL_SOCKET_BYTES]);
 
 /*
  * Writes the API URLs of the default node to dst. Returns MS_EIO if the service's configuration

@@ -422,19 +422,20 @@ Test(config, too_many_members_are_rejected)
 
 Test(config, cluster_urls_are_split_and_checked)
 {
+    struct ms_config_member member;
     char url[64];
 
     cr_assert_eq(load("--cluster", "http://a:1,http://[::1]:2/,http://c-d.e_f:65535",
                       "--cluster-key-file", "key", NULL),
                  MS_OK, "%s", err.text);
     cr_assert_eq(ms_config_cluster_size(&config), 3);
-    cr_assert_eq(ms_config_cluster_url(&config, 1, url, sizeof(url)), MS_OK);
-    cr_assert_str_eq(url, "http://a:1");
-    cr_assert_eq(ms_config_cluster_url(&config, 2, url, sizeof(url)), MS_OK);
-    cr_assert_str_eq(url, "http://[::1]:2");
-    cr_assert_eq(ms_config_cluster_url(&config, 4, url, sizeof(url)), MS_ENOENT);
-    cr_assert_eq(ms_config_cluster_url(&config, 0, url, sizeof(url)), MS_ENOENT);
-    cr_assert_eq(ms_config_cluster_url(&config, 1, url, 3), MS_EINVAL);
+    cr_assert_eq(ms_config_member_at(&config, 0, &member), MS_OK);
+    cr_assert_str_eq(member.peer_urls, "http://a:1");
+    cr_assert_eq(ms_config_member_at(&config, 1, &member), MS_OK);
+    cr_assert_eq(member.id, 2);
+    cr_assert_str_eq(member.peer_urls, "http://[::1]:2");
+    cr_assert_eq(ms_config_member_at(&config, 3, &member), MS_ENOENT);
+    cr_assert_eq(ms_config_own_url(&config, url, 3), MS_EINVAL);
 }
 
 Test(config, non_loopback_peers_require_a_cluster_key)
@@ -443,6 +444,8 @@ Test(config, non_loopback_peers_require_a_cluster_key)
                     "--cluster-key-file");
     assert_rejected(load("--cluster", "http://10.0.0.1:1", NULL), "http://10.0.0.1:1");
     cr_assert_eq(load("--cluster", "http://localhost:1,http://[::1]:1", NULL), MS_OK);
+    cr_assert_eq(load("--cluster", "http://10.0.0.1:1", "--peer-allow-plaintext", NULL), MS_OK);
+    assert_rejected(load("--cluster=https://10.0.0.1:1", "--peer-allow-plaintext", NULL), "TLS");
     cr_assert_eq(load("--cluster", "http://10.0.0.1:1", "--cluster-key-file", "key", NULL), MS_OK);
 }
 

@@ -39,10 +39,14 @@ Test(member_context, longest_urls_fit)
 
     memset(context.peer_url, 'u', sizeof(context.peer_url) - 1);
     memset(context.client_urls, 'c', sizeof(context.client_urls) - 1);
+    (void)member_context_encode(&context, bytes);
+    cr_assert_eq(bytes[0], 1, "a context without a name has the format of cluster version 1");
+    memset(context.name, 'n', sizeof(context.name) - 1);
     cr_assert_eq(member_context_encode(&context, bytes), sizeof(bytes));
     cr_assert_eq(member_context_decode(bytes, sizeof(bytes), &decoded), MS_OK);
     cr_assert_str_eq(decoded.peer_url, context.peer_url);
     cr_assert_str_eq(decoded.client_urls, context.client_urls);
+    cr_assert_str_eq(decoded.name, context.name);
 }
 
 Test(member_context, empty_input_decodes_to_zeroed_context)

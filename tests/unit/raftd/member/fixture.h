@@ -65,6 +65,8 @@ struct world {
     size_t control_count;
     struct control controls[CONTROLS_MAX];
     bool unreachable[NODES + 1];
+    const char *names[NODES + 1];
+    uint32_t cluster_version;
     const char *client_urls[NODES + 1]; /* The client URLs that each node advertises, or NULL. */
     uint64_t now_ms;
 };
@@ -140,6 +142,20 @@ static inline const char *fixture_client_urls(void *ctx, node_id peer)
     const struct world *world = ((const struct node *)ctx)->world;
 
     return peer <= NODES && world->client_urls[peer] != NULL ? world->client_urls[peer] : "";
+}
+
+/* Returns the name that the peer advertised. */
+static inline const char *fixture_name(void *ctx, node_id peer)
+{
+    const struct world *world = ((const struct node *)ctx)->world;
+
+    return peer <= NODES && world->names[peer] != NULL ? world->names[peer] : "";
+}
+
+/* Returns the cluster version of all nodes. */
+static inline uint32_t fixture_cluster_version(void *ctx)
+{
+    return ((const struct node *)ctx)->world->cluster_version;
 }
 
 /* Appends the proposed change to the shared log. */
@@ -230,6 +246,8 @@ static inline void world_init(struct world *world, bool registered)
                       .is_established = fixture_is_established,
                       .data_id = fixture_data_id,
                       .client_urls = fixture_client_urls,
+                      .name = fixture_name,
+                      .cluster_version = fixture_cluster_version,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
                       .send_control = fixture_send_control,

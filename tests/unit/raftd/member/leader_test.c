@@ -111,6 +111,24 @@ Test(member_leader, leader_registers_data_dirs_one_by_one_itself_first)
     world_fini(&world);
 }
 
+Test(member_leader, names_are_registered_from_cluster_version_2)
+{
+    struct world world;
+
+    world_init(&world, true);
+    world.names[3] = "db-3";
+    world.cluster_version = 1;
+    world_pass_ms(&world, ELECTION_MS);
+    cr_assert_eq(world.log_count, 0);
+    world.cluster_version = 2;
+    world_pass_ms(&world, ELECTION_MS);
+    world_settle(&world);
+    cr_assert_str_eq(world.nodes[1].conf.members[2].name, "db-3");
+    world_pass_ms(&world, ELECTION_MS);
+    cr_assert_eq(world.log_count, 1, "once");
+    world_fini(&world);
+}
+
 Test(member_leader, leader_registers_client_urls)
 {
     struct world world;

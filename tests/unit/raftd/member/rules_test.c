@@ -15,6 +15,8 @@ struct world {
     struct raft_status status;
     bool down[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
+    bool allows_quorum_loss;
+    bool allows_several_urls;
     raft_index round_index;
     struct member_decision decision;
 };
@@ -58,6 +60,8 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
     const struct member_rules_inputs inputs = {.status = &world->status,
                                                .conf = &world->conf,
                                                .is_established = !world->is_new,
+                                               .allows_quorum_loss = world->allows_quorum_loss,
+                                               .allows_several_urls = world->allows_several_urls,
                                                .round_index = world->round_index,
                                                .is_connected = is_connected,
                                                .ctx = world};
@@ -132,7 +136,7 @@ Test(member_rules, cluster_key_allows_non_loopback_urls)
         .operation = MS_MEMBER_ADD_VOTER, .id = 2, .peer_url = "http://10.0.0.7:9021/"};
     char text[MS_MEMBER_TEXT_BYTES] = "";
 
-    cr_assert_eq(member_rules_check(&wanted, true, text), MS_MEMBER_OK);
+    cr_assert_eq(member_rules_check(&wanted, MS_PEERS_TLS, text), MS_MEMBER_OK);
     cr_assert_str_eq(wanted.peer_url, "http://10.0.0.7:9021");
 }
 
@@ -188,6 +192,33 @@ Test(member_rules, new_leader_returns_busy_for_unreachable_members)
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 3, "http://127.0.0.1:9023"), MS_MEMBER_CONFLICT);
     world.down[3] = false;
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 5, "http://127.0.0.1:9025"), MS_MEMBER_OK);
+}
+
+Test(member_rules, quorum_is_not_protected_without_the_strict_check)
+{
+    struct world world;
+
+    init(&world, 3);
+    world.down[3] = true;
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_NOT_READY);
+    world.allows_quorum_loss = true;
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_OK);
+    cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:1"), MS_MEMBER_OK);
+}
+
+Test(member_rules, each_of_several_urls_is_checked)
+{
+    const enum ms_member_operation add = MS_MEMBER_ADD_LEARNER;
+    struct world world;
+
+    init(&world, 3);
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_BUSY);
+    world.allows_several_urls = true;
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_OK);
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://127.0.0.1:9022"), MS_MEMBER_CONFLICT);
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://db:1"), MS_MEMBER_INVALID);
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:1"), MS_MEMBER_INVALID);
+    cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,"), MS_MEMBER_INVALID);
 }
 
 Test(member_rules, cluster_size_is_limited)

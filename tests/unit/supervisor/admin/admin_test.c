@@ -438,7 +438,7 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         "\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
         "\"state\":\"running\",\"restarts\":0,\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,"
         "\"state\":\"waiting\",\"restarts\":3,\"uptime_ms\":0}],\"members\":[{\"id\":1,"
-        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\"}]}\n\n");
+        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"\"}]}\n\n");
     cr_assert_str_eq(run("--json workers"),
                      "[{\"name\":\"raftd\",\"pid\":4242,\"state\":\"running\",\"restarts\":0,"
                      "\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,\"state\":\"waiting\","
@@ -469,7 +469,8 @@ Test(admin_status, text_is_aligned, .init = show_a_leader)
                                      "apid                -  waiting           3         -\n\n");
     cr_assert_not_null(strstr(run("status"), "state        leader\n"));
     cr_assert_not_null(strstr(run("status"), "log          1 to 9\n"));
-    cr_assert_not_null(strstr(run("status"), "1               voter  http://127.0.0.1:9021\n"));
+    cr_assert_not_null(
+        strstr(run("status"), "1               voter  http://127.0.0.1:9021  (unstarted)\n"));
 }
 
 Test(admin_status, member_list_and_leader_output, .init = show_a_leader)
@@ -477,12 +478,15 @@ Test(admin_status, member_list_and_leader_output, .init = show_a_leader)
     shown.status.members[1] =
         (struct ms_status_member){.id = 3, .role = MS_MEMBER_LEARNER, .peer_url = "http://h:1"};
     shown.status.member_count = 2;
-    cr_assert_str_eq(run("member list"), "MEMBER           ROLE  PEER URL\n"
-                                         "1               voter  http://127.0.0.1:9021\n"
-                                         "3             learner  http://h:1\n\n");
-    cr_assert_str_eq(run("--json member list"),
-                     "[{\"id\":1,\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\"},"
-                     "{\"id\":3,\"peer_url\":\"http://h:1\",\"role\":\"learner\"}]\n\n");
+    strcpy(shown.status.members[0].name, "db1");
+    cr_assert_str_eq(run("member list"),
+                     "MEMBER           ROLE  PEER URL               NAME\n"
+                     "1               voter  http://127.0.0.1:9021  db1\n"
+                     "3             learner  http://h:1             (unstarted)\n\n");
+    cr_assert_str_eq(
+        run("--json member list"),
+        "[{\"id\":1,\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"db1\"},"
+        "{\"id\":3,\"peer_url\":\"http://h:1\",\"role\":\"learner\",\"name\":\"\"}]\n\n");
     cr_assert_str_eq(run("leader"), "leader       1\nterm         2\n\n");
     cr_assert_str_eq(run("leader --json"), "{\"leader\":1,\"term\":2}\n\n");
     shown.status.leader = 0;

@@ -1,0 +1,32 @@
+/*
+ * The steps of ms_config_load() that concern the options for this node's place in the cluster.
+ *
+ * A node is either told its id (--id and --cluster), or finds it (--initial-cluster). A node finds
+ * its id if it has neither --id nor --cluster, and has --initial-cluster, --advertise-peer-urls or
+ * --node-dir.
+ */
+#ifndef METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
+#define METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
+
+#include "common/config/config.h"
+#include "common/err.h"
+
+/* Clears the defaults of --id and --cluster, so that it is later known whether they were set. */
+void ms_cluster_options_unset(struct ms_config *config);
+
+/*
+ * Sets finds_id, or else applies the defaults of --id and --cluster. Returns MS_EUSAGE if the
+ * options mix the two ways to identify a node.
+ */
+int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err);
+
+/*
+ * Validates the options, except for --initial-cluster, which matters only for a new data directory.
+ * Returns MS_EUSAGE if they are invalid.
+ */
+int ms_cluster_options_check(const struct ms_config *config, struct ms_err *err);
+
+/* Copies the settings that came from the data directory into a reloaded configuration. */
+void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *fresh);
+
+#endif

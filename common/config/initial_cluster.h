@@ -1,0 +1,32 @@
+/*
+ * Interprets --initial-cluster, a list of NAME=URL pairs. A name that appears several times has
+ * several peer URLs.
+ *
+ * The members of a new cluster are numbered in the order of their peer URLs. All members therefore
+ * compute the same ids, even if they list the pairs in different orders.
+ */
+#ifndef METASTORE_COMMON_CONFIG_INITIAL_CLUSTER_H
+#define METASTORE_COMMON_CONFIG_INITIAL_CLUSTER_H
+
+#include <stdbool.h>
+
+#include "common/config/config.h"
+#include "common/err.h"
+
+/*
+ * Sets config->members to the members in --initial-cluster, and config->id to the id of the member
+ * named --name. Without --initial-cluster, this node is the only member. With --join, the ids are
+ * not those of the cluster, and members that have not started may have empty names.
+ *
+ * Returns MS_EUSAGE if the list is malformed, lacks this node, or disagrees with
+ * --advertise-peer-urls. May block to resolve host names.
+ */
+int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err);
+
+/*
+ * Returns true if a URL of one list leads to the same address and port as a URL of the other. May
+ * block to resolve host names.
+ */
+bool ms_initial_cluster_same_address(const char *a, const char *b);
+
+#endif

@@ -1,0 +1,25 @@
+/*
+ * Finds the id of a joining node, by asking the cluster for the member that has the node's peer
+ * URL.
+ *
+ * The workers need the id from the start, so the supervisor runs this code before them, in the
+ * lookup helper. That process has the same sandbox as raftd.
+ */
+#ifndef METASTORE_RAFTD_LOOKUP_H
+#define METASTORE_RAFTD_LOOKUP_H
+
+#include "common/config/config.h"
+#include "common/err.h"
+
+/*
+ * Asks the other members in config->members, for up to the request timeout. On success, replaces
+ * the fields `id`, `members` and `join_index` with the cluster's values. bundle_fd is borrowed, and
+ * holds the peer credentials if peers use TLS. Errors:
+ *
+ *   MS_ETIMEDOUT  no member responded
+ *   MS_ENOENT     no member has this node's peer URL
+ *   MS_EEXIST     the member with this node's peer URL already has a data directory
+ */
+int lookup_run(struct ms_config *config, int bundle_fd, struct ms_err *err);
+
+#endif

@@ -1,0 +1,25 @@
+/*
+ * Turns the options of `metastorectl restore` into the configuration and the membership of the new
+ * node. The command takes the node's own options (--id and --cluster), or those of etcdutl.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_CONFIG_H
+#define METASTORE_SUPERVISOR_CTL_ADMIN_RESTORE_CONFIG_H
+
+#include <stdbool.h>
+
+#include "common/conf_state.h"
+#include "common/config/config.h"
+#include "common/err.h"
+#include "supervisor/ctl/cli/arguments.h"
+
+/* Returns true if the target directory is used as it is, without a subdirectory for the id. */
+bool restore_config_is_flat(const struct arguments *arguments);
+
+/*
+ * Parses the options as a node would, but ignores the environment. The membership has no cluster
+ * id. Returns MS_EUSAGE if the options are invalid.
+ */
+int restore_config_load(const struct arguments *arguments, struct ms_config *config,
+                        struct ms_conf_state *conf, struct ms_err *err);
+
+#endif

@@ -1,0 +1,28 @@
+/*
+ * The file `members` in the data directory of a node that found its id (--initial-cluster).
+ *
+ * The file records what the node knew about the cluster at its first start, and replaces
+ * --initial-cluster, --join and --cluster-token at later starts. raftd needs these facts until the
+ * Raft log holds the complete membership. The file has exactly four lines:
+ *
+ *     members = 1=http://10.0.0.1:2380 4=http://10.0.0.4:2380
+ *     join = 1
+ *     join-index = 17
+ *     token = etcd-cluster
+ */
+#ifndef METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
+#define METASTORE_SUPERVISOR_DATADIR_MEMBERS_FILE_H
+
+#include "common/config/config.h"
+#include "common/err.h"
+
+/*
+ * Sets the fields `members`, `join`, `join_index` and `cluster_token` from the file in
+ * config->node_dir. Returns MS_ENOENT if there is no such file, MS_ECORRUPT or MS_EIO.
+ */
+int members_file_read(struct ms_config *config, struct ms_err *err);
+
+/* Atomically and durably writes the file in config->node_dir. Returns MS_EIO on failure. */
+int members_file_write(const struct ms_config *config, struct ms_err *err);
+
+#endif

@@ -1,0 +1,260 @@
+/*
+ * The new files are built in BUILDING_NAME. Renaming that directory to BUILT_NAME commits the
+ * change. The files then replace the old ones, in steps that can be repeated after a crash.
+ */
+#include "supervisor/force_new_cluster.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/kv/memdb_dirs.h"
+#include "common/log.h"
+#include "common/node_files.h"
+#include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/members_file.h"
+#include "supervisor/datadir/wal_dir.h"
+#include "supervisor/helper.h"
+#include "supervisor/supervisor_private.h"
+
+#define MARKER_NAME   "force-new-cluster"
+#define BUILDING_NAME MARKER_NAME ".tmp"
+#define BUILT_NAME    MARKER_NAME ".new"
+
+static int set_exists(const struct supervisor *s, const char *name, bool *out, struct ms_err *err)
+{
+    struct stat st;
+
+    *out = fstatat(s->datadir.dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+    return *out || errno == ENOENT
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot access %s/%s", s->config.node_dir, name);
+}
+
+static int remove_entry(const struct supervisor *s, const char *name, struct ms_err *err)
+{
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof(path), "%s/%s", s->config.node_dir, name);
+    return directories_remove(path, err);
+}
+
+static int rename_entry(const struct supervisor *s, const char *from, const char *to,
+                        struct ms_err *err)
+{
+    if (renameat(s->datadir.dir_fd, from, s->datadir.dir_fd, to) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot rename %s/%s", s->config.node_dir, from);
+    }
+    return datadir_sync(s->config.node_dir, err);
+}
+
+static int create_marker(const struct supervisor *s, struct ms_err *err)
+{
+    const int fd =
+        openat(s->datadir.dir_fd, MARKER_NAME, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+
+    if (fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot create %s/" MARKER_NAME, s->config.node_dir);
+    }
+    (void)close(fd);
+    return datadir_sync(s->config.node_dir, err);
+}
+
+/* ---- building the new files ---- */
+
+/* Sets the new cluster's membership, and a random token that makes its id unique. */
+static int describe_cluster(struct ms_offline_request *request, struct ms_err *err)
+{
+    struct ms_conf_member *self = &request->conf.members[0];
+    uint64_t token;
+
+    if (getrandom(&token, sizeof(token), 0) != (ssize_t)sizeof(token)) {
+        return ms_err_set(err, MS_EIO, errno, "cannot generate a random cluster token");
+    }
+    (void)snprintf(request->token, sizeof(request->token), "%016" PRIx64, token);
+    request->conf.member_count = 1;
+    *self = (struct ms_conf_member){.id = request->config.id, .flags = MS_CONF_VOTER};
+    return ms_config_own_urls(&request->config, self->peer_url) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
+}
+
+static int run_step(const struct supervisor *s, struct ms_offline_request *request, int backup_fd,
+                    struct ms_offline_response *done, struct ms_err *err)
+{
+    if (lseek(backup_fd, 0, SEEK_SET) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot seek in a file in %s", s->config.node_dir);
+    }
+    return helper_run(s->program_fd, request, backup_fd, done, err);
+}
+
+/* Writes a backup of the data directory to backup_fd, and restores that backup into `work_dir`. */
+static int copy_data(const struct supervisor *s, struct ms_offline_request *request, int backup_fd,
+                     const char work_dir[static MS_CONFIG_PATH_BYTES], struct ms_err *err)
+{
+    struct ms_offline_response done = {0};
+    int rc;
+
+    request->config = s->config;
+    request->data_was_used = s->datadir.was_used;
+    memcpy(request->file, s->config.node_dir, sizeof(request->file));
+    rc = describe_cluster(request, err);
+    if (rc == MS_OK) {
+        request->work = MS_OFFLINE_EXTRACT;
+        rc = run_step(s, request, backup_fd, &done, err);
+    }
+    if (rc == MS_OK) {
+        request->work = MS_OFFLINE_CHECK_FILE;
+        rc = run_step(s, request, backup_fd, &done, err);
+    }
+    if (rc == MS_OK) {
+        request->work = MS_OFFLINE_RESTORE;
+        request->digest = done.digest;
+        memcpy(request->config.node_dir, work_dir, sizeof(request->config.node_dir));
+        rc = run_step(s, request, backup_fd, &done, err);
+    }
+    if (rc == MS_OK && done.is_ahead_of_clock != 0) {
+        ms_log_plain(MS_LOG_WARN,
+                     "the revision or term of the data is ahead of this machine's "
+                     "clock, so revisions that only the old members had may be reused");
+    }
+    return rc;
+}
+
+static int build(const struct supervisor *s, struct ms_err *err)
+{
+    struct ms_offline_request *request = calloc(1, sizeof(*request));
+    char work_dir[MS_CONFIG_PATH_BYTES] = "";
+    const int len = snprintf(work_dir, sizeof(work_dir), "%s/" BUILDING_NAME, s->config.node_dir);
+    int backup_fd = -1;
+    int rc;
+
+    ms_log_plain(MS_LOG_WARN, "forcing a new cluster with this node as its only member");
+    if (request != NULL && (size_t)len < sizeof(work_dir) && mkdir(work_dir, 0700) == 0) {
+        backup_fd = openat(s->datadir.dir_fd, BUILDING_NAME "/backup",
+                           O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    }
+    if (backup_fd < 0 || unlinkat(s->datadir.dir_fd, BUILDING_NAME "/backup", 0) != 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", work_dir);
+    } else {
+        rc = copy_data(s, request, backup_fd, work_dir, err);
+    }
+    ms_file_close(backup_fd);
+    free(request);
+    if (rc == MS_OK) {
+        rc = datadir_sync(work_dir, err);
+    }
+    if (rc != MS_OK) {
+        /* Free the disk space. If this fails, the next start tries again. */
+        (void)remove_entry(s, BUILDING_NAME, NULL);
+        return rc;
+    }
+    return rename_entry(s, BUILDING_NAME, BUILT_NAME, err);
+}
+
+/* ---- replacing the old files ---- */
+
+/* Replaces the entry `name` with the new one, unless there is none or it has already been moved. */
+static int replace_entry(const struct supervisor *s, const char *name, struct ms_err *err)
+{
+    char built[NAME_MAX];
+    bool exists = false;
+    int rc;
+
+    (void)snprintf(built, sizeof(built), BUILT_NAME "/%s", name);
+    rc = set_exists(s, built, &exists, err);
+    if (rc == MS_OK && exists) {
+        rc = remove_entry(s, name, err);
+    }
+    return rc == MS_OK && exists ? rename_entry(s, built, name, err) : rc;
+}
+
+/* Makes the node forget the peer URLs of the old members. */
+static int forget_members(struct ms_config *config, struct ms_err *err)
+{
+    struct ms_config_member self = {.id = config->id};
+
+    if (!config->finds_id || ms_config_own_urls(config, self.peer_urls) != MS_OK) {
+        return MS_OK;
+    }
+    memset(config->members, 0, sizeof(config->members));
+    (void)ms_config_add_member(config, &self); /* One member always fits. */
+    config->join = 0;
+    config->join_index = 0;
+    return members_file_write(config, err);
+}
+
+static int install(struct supervisor *s, struct ms_err *err)
+{
+    static const char *const obsolete[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE,
+                                           MS_NODE_DIR_PLACEHOLDER, MS_NODE_FILE_CHECKPOINT,
+                                           MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED};
+    static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
+                                           MS_NODE_DIR_ROCKS_LOG};
+    int rc = create_marker(s, err);
+
+    for (size_t i = 0; rc == MS_OK && i < sizeof(obsolete) / sizeof(obsolete[0]); i++) {
+        rc = remove_entry(s, obsolete[i], err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+        rc = replace_entry(s, replaced[i], err);
+    }
+    if (rc == MS_OK) {
+        rc = forget_members(&s->config, err);
+    }
+    if (rc == MS_OK) {
+        rc = rename_entry(s, BUILT_NAME, BUILDING_NAME, err);
+    }
+    if (rc == MS_OK) {
+        rc = remove_entry(s, BUILDING_NAME, err);
+    }
+    return rc == MS_OK ? wal_dir_link(&s->datadir, &s->config, err) : rc;
+}
+
+int force_new_cluster_run(struct supervisor *s, struct ms_err *err)
+{
+    bool is_built = false;
+    bool was_forced = false;
+    bool has_data = false;
+    int rc = remove_entry(s, BUILDING_NAME, err);
+
+    if (rc == MS_OK) {
+        rc = set_exists(s, BUILT_NAME, &is_built, err);
+    }
+    if (rc == MS_OK && is_built) {
+        rc = install(s, err);
+    }
+    if (rc == MS_OK) {
+        rc = set_exists(s, MARKER_NAME, &was_forced, err);
+    }
+    /* was_used is recorded with a delay, so also look for a directory that storaged creates. */
+    if (rc == MS_OK) {
+        rc = set_exists(s, MS_NODE_DIR_SNAPSHOTS, &has_data, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!s->config.force_new_cluster) {
+        return was_forced ? remove_entry(s, MARKER_NAME, err) : MS_OK;
+    }
+    if (was_forced) {
+        ms_log_plain(MS_LOG_WARN,
+                     "ignoring --force-new-cluster, because the previous start had it too; remove "
+                     "the option. To force a new cluster again, first start once without it");
+        return MS_OK;
+    }
+    if (!has_data && !s->datadir.was_used) {
+        ms_log_plain(MS_LOG_WARN, "ignoring --force-new-cluster, because this node has no data");
+        return create_marker(s, err);
+    }
+    rc = build(s, err);
+    return rc == MS_OK ? install(s, err) : rc;
+}

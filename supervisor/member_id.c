@@ -1,0 +1,164 @@
+#include "supervisor/member_id.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/config/initial_cluster.h"
+#include "common/dir.h"
+#include "common/identity_file.h"
+#include "common/log.h"
+#include "supervisor/datadir/members_file.h"
+#include "supervisor/helper.h"
+#include "supervisor/supervisor_private.h"
+
+/* Replaces the listed members with this node alone, and gives the node the id `id`. */
+static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *err)
+{
+    struct ms_config_member self = {.id = id};
+    const int rc = ms_config_own_urls(config, self.peer_urls);
+
+    memset(config->members, 0, sizeof(config->members));
+    config->id = id;
+    return rc == MS_OK && ms_config_add_member(config, &self) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
+}
+
+/*
+ * Rejects a directory that looks new but holds data in a subdirectory. Serving it as an empty store
+ * would look like a loss of data.
+ */
+static int check_unused(const char *node_dir, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
+    int rc = MS_OK;
+
+    if (dir.error == ENOENT) {
+        return MS_OK;
+    }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        char identity[NAME_MAX + sizeof("/" MS_IDENTITY_FILE_NAME)];
+
+        (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, dir.name);
+        if (strcmp(dir.name, DATADIR_RESTORE_NAME) == 0) {
+            rc = ms_err_set(err, MS_EINVAL, 0,
+                            "data dir %s holds an unfinished restore; empty the directory and "
+                            "restore again",
+                            node_dir);
+        } else if (dir.name[strspn(dir.name, "0123456789")] == '\0' &&
+                   faccessat(dir.fd, identity, F_OK, 0) == 0) {
+            rc = ms_err_set(err, MS_EINVAL, 0,
+                            "data dir %s holds a node's data in its subdirectory %s; use %s/%s as "
+                            "the data directory, or choose an empty directory",
+                            node_dir, dir.name, node_dir, dir.name);
+        }
+    }
+    return ms_dir_close(&dir, rc, node_dir, err);
+}
+
+static int load_new(struct ms_config *config, struct ms_err *err)
+{
+    int rc = check_unused(config->node_dir, err);
+
+    if (rc == MS_OK) {
+        rc = ms_initial_cluster_resolve(config, err);
+    }
+    if (rc == MS_OK && config->join && ms_config_cluster_size(config) == 1) {
+        rc = ms_err_set(err, MS_EUSAGE, 0,
+                        "option --initial-cluster must also list the existing members of the "
+                        "cluster that this node joins");
+    }
+    return rc == MS_OK ? keep_only_self(config, 0, err) : rc;
+}
+
+/* Handles a directory that was created with --id and --cluster. Its Raft log has the membership. */
+static int load_without_file(struct ms_config *config, const struct datadir_info *info,
+                             struct ms_err *err)
+{
+    int rc;
+
+    if (!info->was_used) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "data dir %s was created with --id and --cluster, and has no data yet; "
+                          "start the node with those options, or empty the directory",
+                          config->node_dir);
+    }
+    config->join = 0;
+    if (config->advertise_peer_urls[0] != '\0') {
+        return keep_only_self(config, info->id, err);
+    }
+    rc = ms_initial_cluster_resolve(config, err);
+    return rc == MS_OK ? keep_only_self(config, info->id, err) : rc;
+}
+
+int member_id_load(struct ms_config *config, struct ms_err *err)
+{
+    struct datadir_info info = {.id = 0};
+    int rc = MS_OK;
+
+    if (!config->finds_id) {
+        return MS_OK;
+    }
+    if (access(config->node_dir, F_OK) == 0) {
+        rc = datadir_peek(config->node_dir, &info, err);
+    }
+    if (rc != MS_OK && rc != MS_ENOENT) {
+        return rc;
+    }
+    if (info.id == 0) {
+        return load_new(config, err);
+    }
+    rc = members_file_read(config, err);
+    if (rc == MS_ENOENT) {
+        return load_without_file(config, &info, err);
+    }
+    config->id = info.id;
+    return rc;
+}
+
+static int ask_cluster(struct supervisor *s, struct ms_err *err)
+{
+    struct ms_offline_request *request = calloc(1, sizeof(*request));
+    struct ms_offline_response done;
+    int rc;
+
+    if (request == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    ms_log_plain(MS_LOG_INFO, "asking the cluster for this node's member id");
+    request->work = MS_OFFLINE_FIND_ID;
+    request->config = s->config;
+    rc = helper_run(s->program_fd, request, s->peer_certificates.bundle_fd, &done, err);
+    free(request);
+    if (rc == MS_OK) {
+        s->config.id = done.member_id;
+        s->config.join_index = done.index;
+        memcpy(s->config.members, done.members, sizeof(s->config.members));
+    }
+    return rc;
+}
+
+int member_id_find(struct supervisor *s, struct ms_err *err)
+{
+    int rc;
+
+    if (s->config.id != 0) {
+        return MS_OK;
+    }
+    rc = ms_initial_cluster_resolve(&s->config, err);
+    if (rc == MS_OK && s->config.join) {
+        rc = ask_cluster(s, err);
+    }
+    /* The id is written last. Until it is, the next start begins afresh. */
+    if (rc == MS_OK) {
+        rc = members_file_write(&s->config, err);
+    }
+    if (rc == MS_OK) {
+        rc = members_file_read(&s->config, err); /* This validates what the helper reported. */
+    }
+    return rc == MS_OK ? datadir_write_id(&s->datadir, &s->config, err) : rc;
+}
