@@ -31,6 +31,13 @@ static void put_bucket(uint8_t *dst, const struct history_size_bucket *bucket)
     ms_le_put_u64(dst + 8, bucket->bytes);
 }
 
+static void put_closed_buckets(uint8_t *dst, const struct history_size *history_size)
+{
+    for (size_t i = 0; i < history_size->count; i++) {
+        put_bucket(dst + i * BUCKET_BYTES, &history_size->buckets[i]);
+    }
+}
+
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                      size_t value_bytes, struct ms_err *err)
 {
@@ -69,15 +76,30 @@ int history_size_store(struct history_size *history_size, struct engine *engine,
         rc = engine_record_put(engine, open_name, sizeof(open_name), value, BUCKET_BYTES, err);
     }
     if (rc == MS_OK && history_size->buckets_changed) {
-        for (size_t i = 0; i < history_size->count; i++) {
-            put_bucket(value + i * BUCKET_BYTES, &history_size->buckets[i]);
-        }
+        put_closed_buckets(value, history_size);
         rc = engine_record_put(engine, buckets_name, sizeof(buckets_name), value,
                                history_size->count * BUCKET_BYTES, err);
     }
     history_size->open_changed = false;
     history_size->buckets_changed = false;
     return rc;
+}
+
+int history_size_export(const struct history_size *history_size, const struct engine_sink *sink,
+                        struct ms_err *err)
+{
+    uint8_t value[HISTORY_SIZE_BUCKETS_MAX * BUCKET_BYTES];
+    int rc = MS_OK;
+
+    if (history_size->count > 0) {
+        put_closed_buckets(value, history_size);
+        rc = sink->record(sink->ctx, buckets_name, sizeof(buckets_name), value,
+                          history_size->count * BUCKET_BYTES, err);
+    }
+    put_bucket(value, &history_size->open);
+    return rc == MS_OK
+               ? sink->record(sink->ctx, open_name, sizeof(open_name), value, BUCKET_BYTES, err)
+               : rc;
 }
 
 /* ---- buckets ---- */

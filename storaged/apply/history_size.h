@@ -64,6 +64,10 @@ int history_size_load(struct history_size *history_size, struct engine *engine, 
 int history_size_store(struct history_size *history_size, struct engine *engine,
                        struct ms_err *err);
 
+/* Writes the records of all buckets to a sink. Returns the sink's error on failure. */
+int history_size_export(const struct history_size *history_size, const struct engine_sink *sink,
+                        struct ms_err *err);
+
 /*
  * Adds `bytes` to the size of the MVCC history. `bytes` is the total size of the key versions that
  * a change overwrote or deleted. `revision` is the revision of that change, and must be the newest

@@ -104,7 +104,7 @@ static void lease_name(uint64_t id, uint8_t dst[LEASE_NAME_BYTES])
     ms_be_put_u64(dst + 1, id);
 }
 
-static void attached_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_NAME_BYTES])
+void lease_table_attachment_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_NAME_BYTES])
 {
     dst[0] = ENGINE_RECORD_ATTACHED;
     ms_be_put_u64(dst + 1, kv->lease);
@@ -112,16 +112,35 @@ static void attached_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_N
     ms_be_put_u32(dst + 17, kv->sub);
 }
 
+static void encode_lease(const struct lease *lease, uint8_t dst[LEASE_VALUE_BYTES])
+{
+    memset(dst, 0, LEASE_VALUE_BYTES);
+    dst[0] = LEASE_RECORD_FORMAT;
+    dst[1] = lease->is_key_owned;
+    ms_le_put_u64(dst + 8, lease->ttl_s);
+    ms_le_put_u64(dst + 16, lease->remaining_s);
+    ms_le_put_u64(dst + 24, lease->renewal_index);
+}
+
+int lease_table_export(const struct engine_sink *sink, const struct lease *lease,
+                       struct ms_err *err)
+{
+    uint8_t name[LEASE_NAME_BYTES];
+    uint8_t value[LEASE_VALUE_BYTES];
+
+    lease_name(lease->node.id, name);
+    encode_lease(lease, value);
+    return sink->record(sink->ctx, name, sizeof(name), value, sizeof(value), err);
+}
+
 static int store(struct lease_table *lease_table, struct engine *engine, const struct lease *lease,
                  struct ms_err *err)
 {
     uint8_t name[LEASE_NAME_BYTES];
-    uint8_t value[LEASE_VALUE_BYTES] = {LEASE_RECORD_FORMAT, lease->is_key_owned};
+    uint8_t value[LEASE_VALUE_BYTES];
 
     lease_name(lease->node.id, name);
-    ms_le_put_u64(value + 8, lease->ttl_s);
-    ms_le_put_u64(value + 16, lease->remaining_s);
-    ms_le_put_u64(value + 24, lease->renewal_index);
+    encode_lease(lease, value);
     if (lease_table->listener != NULL) {
         lease_table->listener->changed(lease_table->listener->ctx, lease);
     }
@@ -254,7 +273,7 @@ int lease_table_attach(struct engine *engine, const struct ms_kv *kv, struct ms_
     uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
 
     assert(kv->lease != 0);
-    attached_name(kv, name);
+    lease_table_attachment_name(kv, name);
     return engine_record_put(engine, name, sizeof(name), kv->key, kv->key_bytes, err);
 }
 
@@ -263,7 +282,7 @@ int lease_table_detach(struct engine *engine, const struct ms_kv *kv, struct ms_
     uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
 
     assert(kv->lease != 0);
-    attached_name(kv, name);
+    lease_table_attachment_name(kv, name);
     return engine_record_remove(engine, name, sizeof(name), err);
 }
 
@@ -348,7 +367,7 @@ int lease_table_keys(struct engine *engine, uint64_t id, const struct ms_history
         .from = name, .from_bytes = sizeof(name), .prefix_bytes = LEASE_NAME_BYTES};
     int rc;
 
-    attached_name(&first, name);
+    lease_table_attachment_name(&first, name);
     rc = engine_records(engine, &range, on_attached, &scan, err);
     /* MS_EAGAIN means that the `visit` callback ended the scan */
     return rc == MS_EAGAIN ? MS_OK : rc;

@@ -97,6 +97,13 @@ int lease_table_load(struct lease_table *lease_table, struct engine *engine, str
 int lease_table_verify_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
                               size_t value_bytes, struct ms_err *err);
 
+/* Writes the record of a lease to a sink. Returns the sink's error on failure. */
+int lease_table_export(const struct engine_sink *sink, const struct lease *lease,
+                       struct ms_err *err);
+
+/* Encodes the name of the record that attaches the key version kv to the lease kv->lease. */
+void lease_table_attachment_name(const struct ms_kv *kv, uint8_t dst[LEASE_ATTACHMENT_NAME_BYTES]);
+
 /* Sets the listener, which is borrowed. Pass NULL to remove it. */
 void lease_table_set_listener(struct lease_table *lease_table,
                               const struct lease_table_listener *listener);

@@ -36,6 +36,11 @@ struct restore_options {
     /* All revisions that the new cluster assigns are higher than this value. May be 0. */
     uint64_t min_revision;
     /*
+     * If true, the new cluster continues at the backup's revision and keeps its history, instead of
+     * raising the revision (storaged/apply/revision_bump.h). min_revision must then be 0.
+     */
+    bool keep_revision;
+    /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.
      */

@@ -28,6 +28,9 @@
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
+/* Directory for temporary files if TMPDIR is not set. Unlike /tmp, it is normally on a disk. */
+#define SCRATCH_DIR "/var/tmp"
+
 struct check {
     bool json;
     bool corrupt;
@@ -193,6 +196,28 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
     return MS_OK;
 }
 
+/* Checks etcd's data at `path`. Returns MS_ENOENT, and prints nothing, if it is other data. */
+static int check_etcd(struct check *check, const char *path, struct ms_err *err)
+{
+    const char *scratch_dir = getenv("TMPDIR");
+    int rc;
+
+    (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
+    (void)snprintf(check->request.scratch_dir, sizeof(check->request.scratch_dir), "%s",
+                   scratch_dir != NULL && scratch_dir[0] != '\0' ? scratch_dir : SCRATCH_DIR);
+    rc = run_request(check, MS_OFFLINE_RECOGNIZE_ETCD, -1, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    begin_rows(check, path);
+    rc = run_request(check, MS_OFFLINE_READ_ETCD, -1, err);
+    if (rc == MS_ECORRUPT) {
+        show(check, MS_OFFLINE_CORRUPT, MS_OFFLINE_PART_ETCD, ".", err->text);
+        return MS_OK;
+    }
+    return rc;
+}
+
 /* ---- finding node directories ---------------------------------------------------------------- */
 
 static bool has_entry(const char *dir, const char *name)
@@ -252,12 +277,17 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
 {
     char absolute[PATH_MAX];
     struct stat st;
+    int rc;
 
     if (realpath(path, absolute) == NULL || stat(absolute, &st) != 0) {
         return ms_err_set(err, MS_EIO, errno, "%s", path);
     }
     if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
+    }
+    rc = check_etcd(check, absolute, err);
+    if (rc != MS_ENOENT) {
+        return rc;
     }
     if (S_ISREG(st.st_mode)) {
         return check_backup(check, absolute, err);

@@ -171,7 +171,7 @@ static void on_progress(void *ctx, const struct ms_offline_response *event)
 
 /*
  * Reports corrupt files in the data directory that is being restored from. The restore continues
- * without those files.
+ * without those files. Also reports the warnings about etcd's data.
  */
 static void on_finding(void *ctx, const struct ms_offline_response *event)
 {
@@ -180,6 +180,10 @@ static void on_finding(void *ctx, const struct ms_offline_response *event)
     if (event->state == MS_OFFLINE_CORRUPT) {
         progress_end(&restore->progress);
         (void)fprintf(stderr, "corrupt: %s: %s\n", event->name, event->text);
+    } else if (event->state == MS_OFFLINE_NOTICE &&
+               strcmp(event->part, MS_OFFLINE_PART_ETCD) == 0) {
+        progress_end(&restore->progress);
+        (void)fprintf(stderr, "warning: %s\n", event->text);
     }
 }
 
@@ -238,7 +242,14 @@ static int open_source(struct restore *restore, struct ms_err *err)
                         "%s; add the other members afterwards",
                         restore->source.name);
     }
-    if (rc == MS_OK) {
+    /* Only etcd's data directories have a cluster ID. Its snapshots do not. */
+    if (rc == MS_OK && restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
+        restore->request.conf.member_count > 1) {
+        (void)fprintf(stderr, "warning: restore all members from copies of this one etcd member's "
+                              "data; members that are restored from different data get different "
+                              "cluster ids and cannot form a cluster\n");
+    }
+    if (rc == MS_OK && !arguments_has(restore->arguments, OPTION_KEEP_REVISION)) {
         warn_if_clock_behind(&restore->source);
     }
     return rc;
@@ -381,7 +392,8 @@ static int report(const struct restore *restore, struct ms_err *err)
     json_t *info;
     int done;
 
-    if (event->is_ahead_of_clock != 0 && restore->request.min_revision == 0) {
+    if (event->is_ahead_of_clock != 0 && restore->request.min_revision == 0 &&
+        restore->request.keep_revision == 0) {
         (void)fprintf(stderr,
                       "warning: the revision or term of %s is ahead of this machine's clock, so "
                       "revisions from an earlier restore may be reused; if this data was restored "
@@ -445,6 +457,7 @@ static int run(struct restore *restore, struct ms_err *err)
                        restore->token);
         restore->request.digest = restore->source.info.digest;
         restore->request.min_revision = restore->arguments->number[OPTION_MIN_REVISION];
+        restore->request.keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
         rc = build_data_dir(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;
@@ -466,6 +479,11 @@ int ctl_restore(const struct arguments *arguments)
     }
     if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {
         return arguments_usage_error(arguments, "--token is too long");
+    }
+    if (arguments_has(arguments, OPTION_KEEP_REVISION) &&
+        arguments_has(arguments, OPTION_MIN_REVISION)) {
+        return arguments_usage_error(
+            arguments, "--keep-revision and --min-revision contradict each other; give only one");
     }
     restore = calloc(1, sizeof(*restore));
     if (restore == NULL) {

@@ -58,35 +58,67 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     return rc;
 }
 
+/* Converts etcd's data to a backup in a temporary file. */
+static int convert_etcd(const struct restore_source_env *env, struct ms_offline_request *request,
+                        struct source *source, struct ms_err *err)
+{
+    const int rc = open_scratch(env->scratch_dir, &source->fd, err);
+
+    request->work = MS_OFFLINE_READ_ETCD;
+    (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
+    return rc == MS_OK ? env->run(env->ctx, request, source->fd, &source->info, err) : rc;
+}
+
+/* Sets source->fd to a backup with the source's data. */
+static int open_backup(const struct restore_source_env *env, struct ms_offline_request *request,
+                       struct source *source, struct ms_err *err)
+{
+    const char *name = source->name;
+    struct stat st;
+    int rc;
+
+    request->work = MS_OFFLINE_RECOGNIZE_ETCD;
+    rc = env->run(env->ctx, request, -1, &source->info, err);
+    if (rc != MS_ENOENT) {
+        source->is_etcd = true;
+        return rc == MS_OK ? convert_etcd(env, request, source, err) : rc;
+    }
+    source->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
+    if (source->is_dir) {
+        return extract(env, request, source, err);
+    }
+    source->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
+    if (source->fd < 0) {
+        return errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
+                               : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
+    }
+    return MS_OK;
+}
+
 /* Opens one backup file or data directory as a restore source, and verifies all of its contents. */
 static int open_source(const struct restore_source_env *env, const char *name, struct source *out,
                        struct ms_err *err)
 {
     struct ms_offline_request *request = calloc(1, sizeof(*request));
-    struct stat st;
-    int rc = MS_OK;
+    int rc;
 
     *out = (struct source){.name = name, .fd = -1};
     if (request == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    out->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
-    if (out->is_dir) {
-        rc = extract(env, request, out, err);
-    } else {
-        out->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
-        if (out->fd < 0) {
-            rc = errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
-                                 : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
-        }
-    }
+    (void)snprintf(request->file, sizeof(request->file), "%s", name);
+    rc = open_backup(env, request, out, err);
     if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     }
     if (rc == MS_OK) {
+        const uint64_t etcd_cluster_id = out->info.cluster_id;
+
         request->work = MS_OFFLINE_CHECK_FILE;
-        (void)snprintf(request->file, sizeof(request->file), "%s", name);
         rc = env->run(env->ctx, request, out->fd, &out->info, err);
+        if (out->is_etcd) {
+            out->info.cluster_id = etcd_cluster_id; /* The converted backup has no membership. */
+        }
     }
     free(request);
     if (rc != MS_OK) {
@@ -105,6 +137,15 @@ static bool is_more_up_to_date(const struct source *source, const struct source 
            (a->last_term == b->last_term && a->last_index > b->last_index);
 }
 
+/* An etcd snapshot does not identify its cluster, so its cluster ID is 0. */
+static bool is_same_cluster(const struct source *a, const struct source *b)
+{
+    const uint64_t a_id = a->info.cluster_id;
+    const uint64_t b_id = b->info.cluster_id;
+
+    return a->is_etcd == b->is_etcd && (a_id == b_id || (a->is_etcd && (a_id == 0 || b_id == 0)));
+}
+
 /*
  * Compares the sources *next and *best, stores the more up-to-date source in *best, and closes the
  * other. best->fd is -1 before the first call.
@@ -115,7 +156,7 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
 
     (void)fprintf(stderr, "%s ends with index %" PRIu64 ", term %" PRIu64 "\n", next->name,
                   next->info.last_index, next->info.last_term);
-    if (best->fd >= 0 && next->info.cluster_id != best->info.cluster_id) {
+    if (best->fd >= 0 && !is_same_cluster(next, best)) {
         rc = ms_err_set(err, MS_EINVAL, 0, "%s and %s belong to different clusters", best->name,
                         next->name);
     } else if (best->fd < 0 || is_more_up_to_date(next, best)) {

@@ -2,7 +2,8 @@
  * Opens the sources of a restore and selects the most up-to-date one.
  *
  * A source is a backup file or the data directory of a stopped node. A data directory is first
- * converted to a backup in an unnamed temporary file.
+ * converted to a backup in an unnamed temporary file. A snapshot, database or data directory of
+ * etcd is converted in the same way.
  *
  * Sources are compared by the term and index of their last log entry, as in an election (Raft
  * paper, section 5.4.1). The selected source is the most likely to contain all committed entries.
@@ -18,7 +19,8 @@
 struct source {
     const char *name; /* Borrowed. */
     int fd;           /* Descriptor of a verified backup, owned by this struct. */
-    bool is_dir;
+    bool is_dir;      /* True for the data directory of a metastore node. */
+    bool is_etcd;
     struct ms_offline_response info;
 };
 

@@ -74,6 +74,8 @@ static const struct option_row rows[OPTION_END] = {
                       .help = "distinguishes clusters restored from the same backup"},
     [OPTION_MIN_REVISION] = {"--min-revision", "N", "use only revisions above N", .min = 1,
                              .max = UINT64_C(1) << 62},
+    [OPTION_KEEP_REVISION] = {"--keep-revision", "",
+                              .help = "continue at the source's revision, for a planned move"},
     [OPTION_LEARNER] = {"--learner", "", .help = NULL},
     [OPTION_ENDPOINTS] = {"--endpoints", "URLS",
                           "comma-separated node URLs (default: the local node)", 'e',

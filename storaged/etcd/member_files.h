@@ -1,0 +1,35 @@
+/*
+ * Finds the files of an etcd member. A member's data directory has this layout:
+ *
+ *   member/snap/db                 the database (schema.h)
+ *   member/snap/TERM-INDEX.snap    snapshots of the store of the v2 API, as JSON in a message
+ *   member/wal/                    the WAL (read_wal.h), unless etcd ran with --wal-dir
+ */
+#ifndef METASTORE_STORAGED_ETCD_MEMBER_FILES_H
+#define METASTORE_STORAGED_ETCD_MEMBER_FILES_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+#include "common/err.h"
+
+struct etcd_member_files {
+    bool is_dir;             /* true if the given path is a directory */
+    char database[PATH_MAX]; /* the database or snapshot; in a directory, it may not exist */
+    char snap_dir[PATH_MAX]; /* "" if the file is not in a member's directory */
+    char wal_dir[PATH_MAX];  /* "" if the file is not in a member's directory */
+};
+
+/*
+ * Finds the files that belong to `path`, which is a file, a data directory or one of its
+ * directories member and member/snap. Returns false if `path` is any other directory.
+ */
+bool etcd_member_files_find(const char *path, struct etcd_member_files *out);
+
+/*
+ * Sets *has_keys to true if the newest snapshot of the v2 store in snap_dir contains a key. Returns
+ * MS_EIO on failure.
+ */
+int etcd_member_files_find_v2_keys(const char *snap_dir, bool *has_keys, struct ms_err *err);
+
+#endif

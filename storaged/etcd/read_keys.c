@@ -1,0 +1,539 @@
+/*
+ * Converts the keys in four steps:
+ *
+ *   1. Scan etcd's changes, and give a description of each one (struct version) to a sorter.
+ *   2. Scan the versions by key. This finds the live keys and their leases, and the versions that
+ *      a compaction has made unreadable. etcd may not have removed all of those yet.
+ *   3. Scan the versions by key again, and write the list of revisions of each key.
+ *   4. Scan etcd's changes again, and write them with their values.
+ */
+#include "storaged/etcd/read_keys.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/be.h"
+#include "common/kv/command.h"
+#include "storaged/apply/history_size.h"
+#include "storaged/apply/lease_table.h"
+#include "storaged/etcd/schema.h"
+#include "storaged/etcd/sorter.h"
+
+/*
+ * The size of the history must be reported in revision order, but is computed in key order. It is
+ * therefore added up in this many bins, each of which covers consecutive changes.
+ */
+#define HISTORY_BINS 1024
+
+/* One change to a key, without its value. */
+struct version {
+    /* position among etcd's changes; big-endian, so that the sorter orders a key's versions by it
+     */
+    uint8_t ordinal[sizeof(uint64_t)];
+    uint64_t revision;
+    uint64_t lease;
+    uint32_t sub;
+    uint32_t value_bytes : 31;
+    uint32_t is_tombstone : 1;
+};
+
+struct etcd_keys {
+    struct etcd_keys_options options;
+    struct ms_store_meta meta;
+    const struct engine_sink *sink;
+    uint64_t *leases; /* lease IDs in ascending order */
+    size_t lease_count;
+    size_t lease_capacity;
+    struct sorter *versions;    /* key -> struct version */
+    struct sorter *attachments; /* name -> value of the record that attaches a key to a lease */
+    uint64_t changes;           /* number of etcd's changes */
+    uint64_t change_bytes;      /* size of their keys and values */
+    uint8_t *dropped;           /* one bit per change, set if the change is left out */
+    uint64_t orphans;           /* number of live keys whose lease does not exist */
+    uint64_t repeated_at;       /* last revision that changes a key twice, or 0 */
+    struct history_size_bucket bins[HISTORY_BINS];
+
+    /* The state of the current scan. */
+    uint64_t done;       /* number of changes or versions seen */
+    uint64_t done_bytes; /* size of the changes seen */
+    struct engine_rev last_change;
+    struct version last; /* last version of `key` */
+    size_t key_bytes;    /* 0 before the first key */
+    uint8_t key[MS_KEY_BYTES_MAX];
+    size_t rev_count;
+    struct engine_rev revs[ENGINE_REVS_MAX]; /* revisions of `key` that are not written yet */
+};
+
+static int out_of_memory(struct ms_err *err)
+{
+    return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+}
+
+static void begin_scan(struct etcd_keys *keys)
+{
+    keys->done = 0;
+    keys->done_bytes = 0;
+    keys->last_change = (struct engine_rev){0};
+    keys->key_bytes = 0;
+}
+
+static void show_progress(const struct etcd_keys *keys, const char *phase, uint64_t done_bytes,
+                          uint64_t total_bytes)
+{
+    keys->options.events->progress(keys->options.events->ctx, phase, done_bytes, total_bytes);
+}
+
+/* ---- leases ---- */
+
+static int decode_lease(struct etcd_bytes name, struct etcd_bytes message, struct lease *out,
+                        struct ms_err *err)
+{
+    struct proto_field fields[ETCD_LEASE_REMAINING_TTL + 1];
+    int64_t remaining_s;
+
+    if (name.len_bytes != sizeof(uint64_t) ||
+        !proto_reader_fields(message, fields, ETCD_LEASE_REMAINING_TTL + 1) ||
+        fields[ETCD_LEASE_ID].integer != ms_be_get_u64(name.data) ||
+        fields[ETCD_LEASE_ID].integer == 0 || fields[ETCD_LEASE_TTL].integer > INT64_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the record of a lease is malformed");
+    }
+    *out = (struct lease){.node.id = fields[ETCD_LEASE_ID].integer,
+                          .ttl_s = MIN(MAX(fields[ETCD_LEASE_TTL].integer, 1), MS_LEASE_TTL_MAX_S)};
+    remaining_s = (int64_t)fields[ETCD_LEASE_REMAINING_TTL].integer;
+    out->remaining_s = remaining_s > 0 ? MIN((uint64_t)remaining_s, out->ttl_s) : 0;
+    return MS_OK;
+}
+
+static int collect_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
+                         struct ms_err *err)
+{
+    struct etcd_keys *keys = ctx;
+    struct lease lease = {.ttl_s = 0};
+    const int rc = decode_lease(name, message, &lease, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (keys->lease_count == LEASES_MAX) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "there are more than %d leases, which is the limit of metastore; revoke "
+                          "unused leases in etcd and save a new snapshot",
+                          LEASES_MAX);
+    }
+    if (MS_ARRAY_RESERVE(&keys->leases, &keys->lease_capacity, keys->lease_count + 1) != MS_OK) {
+        return out_of_memory(err);
+    }
+    keys->leases[keys->lease_count++] = lease.node.id;
+    return MS_OK;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a;
+    const uint64_t right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+static bool has_lease(const struct etcd_keys *keys, uint64_t id)
+{
+    return keys->lease_count > 0 &&
+           bsearch(&id, keys->leases, keys->lease_count, sizeof(id), compare_ids) != NULL;
+}
+
+static int export_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
+                        struct ms_err *err)
+{
+    const struct etcd_keys *keys = ctx;
+    struct lease lease = {.ttl_s = 0};
+    const int rc = decode_lease(name, message, &lease, err);
+
+    lease.renewal_index = keys->meta.applied;
+    return rc == MS_OK ? lease_table_export(keys->sink, &lease, err) : rc;
+}
+
+static int export_attachment(void *ctx, struct etcd_bytes name, struct etcd_bytes key,
+                             struct ms_err *err)
+{
+    const struct engine_sink *sink = ((const struct etcd_keys *)ctx)->sink;
+
+    return sink->record(sink->ctx, name.data, name.len_bytes, key.data, key.len_bytes, err);
+}
+
+/* ---- etcd's changes ---- */
+
+/* Decodes the key of a change, which must follow the previous change of this scan. */
+static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struct ms_err *err)
+{
+    const bool is_tombstone = name.len_bytes == ETCD_REVISION_BYTES + 1 &&
+                              name.data[ETCD_REVISION_BYTES] == ETCD_TOMBSTONE_MARK;
+    const struct engine_rev *last = &keys->last_change;
+
+    if ((name.len_bytes == ETCD_REVISION_BYTES || is_tombstone) &&
+        name.data[ETCD_REVISION_SEPARATOR_AT] == ETCD_REVISION_SEPARATOR) {
+        const uint64_t revision = ms_be_get_u64(name.data);
+        const uint64_t sub = ms_be_get_u64(name.data + ETCD_REVISION_SUB_AT);
+
+        if (revision > 0 && revision <= ETCD_NUMBER_MAX && sub < ENGINE_SUB_MAX &&
+            (revision > last->revision || sub > last->sub)) {
+            keys->last_change = (struct engine_rev){revision, (uint32_t)sub, is_tombstone};
+            return MS_OK;
+        }
+    }
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "the change after revision %" PRIu64 " has an invalid revision",
+                      last->revision);
+}
+
+/* Decodes one item of the bucket `key`. Sets out->kv.key_bytes to 0 if it changes no key. */
+static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct etcd_bytes message,
+                         struct engine_change *out, struct ms_err *err)
+{
+    const struct engine_rev *rev = &keys->last_change;
+    struct proto_field fields[ETCD_KV_LEASE + 1];
+    const bool is_valid = proto_reader_fields(message, fields, ETCD_KV_LEASE + 1);
+    const struct etcd_bytes key = fields[ETCD_KV_KEY].bytes;
+    const int rc = decode_revision(keys, name, err);
+    struct ms_kv *kv = &out->kv;
+
+    *out = (struct engine_change){.kv = {.mod_revision = rev->revision, .sub = rev->sub},
+                                  .sub = rev->sub,
+                                  .tombstone = rev->tombstone};
+    keys->done_bytes += name.len_bytes + message.len_bytes;
+    /*
+     * `etcdutl snapshot restore --bump-revision` raises the revision with an empty item. The
+     * tombstone of a key that is too long can remain after the key was deleted and compacted.
+     */
+    if (rc != MS_OK || message.len_bytes == 0 ||
+        (out->tombstone && key.len_bytes > MS_KEY_BYTES_MAX)) {
+        return rc;
+    }
+    kv->key = key.data;
+    kv->key_bytes = key.len_bytes;
+    if (!out->tombstone) {
+        kv->value = fields[ETCD_KV_VALUE].bytes.data;
+        kv->value_bytes = fields[ETCD_KV_VALUE].bytes.len_bytes;
+        kv->create_revision = fields[ETCD_KV_CREATE_REVISION].integer;
+        kv->version = fields[ETCD_KV_VERSION].integer;
+        kv->lease = fields[ETCD_KV_LEASE].integer;
+    }
+    if (!is_valid || key.len_bytes == 0 ||
+        (!out->tombstone && (fields[ETCD_KV_MOD_REVISION].integer != rev->revision ||
+                             kv->create_revision == 0 || kv->create_revision > rev->revision ||
+                             kv->version == 0 || kv->version > ETCD_NUMBER_MAX))) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the change at revision %" PRIu64 " is malformed",
+                          rev->revision);
+    }
+    if (key.len_bytes > MS_KEY_BYTES_MAX) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "the key written at revision %" PRIu64 " has %zu bytes, but metastore "
+                          "allows at most %d; delete the key in etcd, compact the history and save "
+                          "a new snapshot",
+                          rev->revision, key.len_bytes, MS_KEY_BYTES_MAX);
+    }
+    return MS_OK;
+}
+
+static int collect_change(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
+                          struct ms_err *err)
+{
+    struct etcd_keys *keys = ctx;
+    const struct bolt_reader *bolt = keys->options.bolt;
+    struct engine_change change;
+    struct version version;
+    const int rc = decode_change(keys, name, message, &change, err);
+
+    if (rc != MS_OK || change.kv.key_bytes == 0) {
+        return rc;
+    }
+    show_progress(keys, "reading etcd's keys", keys->done_bytes, bolt->pages * bolt->page_bytes);
+    version = (struct version){.revision = change.kv.mod_revision,
+                               .lease = change.kv.lease,
+                               .sub = change.sub,
+                               .value_bytes = change.kv.value_bytes & INT32_MAX,
+                               .is_tombstone = change.tombstone};
+    ms_be_put_u64(version.ordinal, keys->changes++);
+    return sorter_add(keys->versions, (struct etcd_bytes){change.kv.key, change.kv.key_bytes},
+                      (struct etcd_bytes){(const uint8_t *)&version, sizeof(version)}, err);
+}
+
+static int export_change(void *ctx, struct etcd_bytes name, struct etcd_bytes message,
+                         struct ms_err *err)
+{
+    struct etcd_keys *keys = ctx;
+    const uint64_t ordinal = keys->done;
+    struct engine_change change;
+    const int rc = decode_change(keys, name, message, &change, err);
+
+    if (rc != MS_OK || change.kv.key_bytes == 0) {
+        return rc;
+    }
+    if (keys->done++ == keys->changes) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the file changed while it was being read");
+    }
+    show_progress(keys, "converting etcd's values", keys->done_bytes, keys->change_bytes);
+    return isset(keys->dropped, ordinal) ? MS_OK
+                                         : keys->sink->change(keys->sink->ctx, &change, err);
+}
+
+/* ---- versions in key order ---- */
+
+static struct version take_version(struct etcd_keys *keys, const char *phase,
+                                   struct etcd_bytes value)
+{
+    struct version version;
+
+    memcpy(&version, value.data, sizeof(version));
+    show_progress(keys, phase, keys->done++ * sizeof(version), keys->changes * sizeof(version));
+    return version;
+}
+
+static bool is_current_key(const struct etcd_keys *keys, struct etcd_bytes key)
+{
+    return key.len_bytes == keys->key_bytes && memcmp(key.data, keys->key, key.len_bytes) == 0;
+}
+
+static void set_current_key(struct etcd_keys *keys, struct etcd_bytes key)
+{
+    memcpy(keys->key, key.data, key.len_bytes);
+    keys->key_bytes = key.len_bytes;
+}
+
+/* Counts a version of the current key that became history through the change `by`. */
+static void add_history(struct etcd_keys *keys, const struct version *version,
+                        const struct version *by)
+{
+    struct history_size_bucket *bin =
+        &keys->bins[ms_be_get_u64(by->ordinal) * HISTORY_BINS / keys->changes];
+
+    if (by->revision > keys->meta.compact_revision) {
+        bin->revision = MAX(bin->revision, by->revision);
+        bin->bytes += keys->key_bytes + version->value_bytes + HISTORY_SIZE_VERSION_BYTES;
+    }
+}
+
+static int add_live_key(struct etcd_keys *keys, struct ms_err *err)
+{
+    const struct ms_kv kv = {
+        .lease = keys->last.lease, .mod_revision = keys->last.revision, .sub = keys->last.sub};
+    uint8_t name[LEASE_ATTACHMENT_NAME_BYTES];
+
+    keys->meta.keys++;
+    if (kv.lease == 0) {
+        return MS_OK;
+    }
+    if (!has_lease(keys, kv.lease)) {
+        keys->orphans++;
+        return MS_OK;
+    }
+    lease_table_attachment_name(&kv, name);
+    return sorter_add(keys->attachments, (struct etcd_bytes){name, sizeof(name)},
+                      (struct etcd_bytes){keys->key, keys->key_bytes}, err);
+}
+
+/* Classifies keys->last. `next` is the following version of the same key, or NULL. */
+static int classify(struct etcd_keys *keys, const struct version *next, struct ms_err *err)
+{
+    const uint64_t compacted = keys->meta.compact_revision;
+    const struct version *last = &keys->last;
+
+    if (keys->key_bytes == 0) {
+        return MS_OK;
+    }
+    if (next != NULL && next->revision == last->revision) {
+        keys->repeated_at = MAX(keys->repeated_at, last->revision);
+    }
+    if ((next != NULL && next->revision <= compacted) ||
+        (last->is_tombstone && last->revision < compacted)) {
+        setbit(keys->dropped, ms_be_get_u64(last->ordinal));
+    } else if (last->is_tombstone) {
+        add_history(keys, last, last);
+    } else if (next != NULL) {
+        add_history(keys, last, next);
+    } else {
+        return add_live_key(keys, err);
+    }
+    return MS_OK;
+}
+
+static int classify_version(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
+                            struct ms_err *err)
+{
+    struct etcd_keys *keys = ctx;
+    const struct version version = take_version(keys, "sorting etcd's keys", value);
+    const int rc = classify(keys, is_current_key(keys, key) ? &version : NULL, err);
+
+    set_current_key(keys, key);
+    keys->last = version;
+    return rc;
+}
+
+/* Classifies all versions. May be repeated with a higher compact revision. */
+static int classify_all(struct etcd_keys *keys, struct ms_err *err)
+{
+    int rc;
+
+    sorter_destroy(keys->attachments);
+    keys->attachments = NULL;
+    keys->meta.keys = 0;
+    keys->orphans = 0;
+    memset(keys->bins, 0, sizeof(keys->bins));
+    begin_scan(keys);
+    rc =
+        sorter_create(keys->options.scratch_dir, keys->options.sort_bytes, &keys->attachments, err);
+    if (rc == MS_OK) {
+        rc = sorter_scan(keys->versions, classify_version, keys, err);
+    }
+    return rc == MS_OK ? classify(keys, NULL, err) : rc;
+}
+
+static int flush_revs(struct etcd_keys *keys, struct ms_err *err)
+{
+    const size_t count = keys->rev_count;
+
+    keys->rev_count = 0;
+    return count == 0 ? MS_OK
+                      : keys->sink->key(keys->sink->ctx, keys->key, keys->key_bytes, keys->revs,
+                                        count, err);
+}
+
+static int export_version(void *ctx, struct etcd_bytes key, struct etcd_bytes value,
+                          struct ms_err *err)
+{
+    struct etcd_keys *keys = ctx;
+    const struct version version = take_version(keys, "converting etcd's keys", value);
+    int rc = MS_OK;
+
+    if (isset(keys->dropped, ms_be_get_u64(version.ordinal))) {
+        return MS_OK;
+    }
+    if (!is_current_key(keys, key) || keys->rev_count == ENGINE_REVS_MAX) {
+        rc = flush_revs(keys, err);
+        set_current_key(keys, key);
+    }
+    keys->revs[keys->rev_count++] =
+        (struct engine_rev){version.revision, version.sub, version.is_tombstone};
+    return rc;
+}
+
+/* ---- the interface ---- */
+
+static int collect(struct etcd_keys *keys, struct ms_err *err)
+{
+    const struct etcd_keys_options *options = &keys->options;
+    int rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_LEASE, false, collect_lease, keys, err);
+
+    if (rc == MS_OK) {
+        rc = sorter_create(options->scratch_dir, options->sort_bytes, &keys->versions, err);
+    }
+    if (rc == MS_OK) {
+        rc = bolt_reader_scan(options->bolt, ETCD_BUCKET_KEY, true, collect_change, keys, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    keys->change_bytes = keys->done_bytes;
+    keys->meta.revision = MAX(MAX(keys->last_change.revision, keys->meta.compact_revision), 1);
+    keys->dropped = calloc(keys->changes / CHAR_BIT + 1, 1);
+    return keys->dropped != NULL ? MS_OK : out_of_memory(err);
+}
+
+int etcd_keys_create(const struct etcd_keys_options *options, struct ms_store_meta *meta,
+                     struct etcd_keys **out, struct ms_err *err)
+{
+    struct etcd_keys *keys = calloc(1, sizeof(*keys));
+    int rc;
+
+    if (keys == NULL) {
+        return out_of_memory(err);
+    }
+    keys->options = *options;
+    keys->meta = *meta;
+    rc = collect(keys, err);
+    if (rc == MS_OK) {
+        rc = classify_all(keys, err);
+    }
+    /*
+     * An etcd transaction can delete a range without an end and also put a key in that range. The
+     * engines store only one change per key and revision, so such a revision must be compacted.
+     */
+    if (rc == MS_OK && keys->repeated_at > keys->meta.compact_revision) {
+        etcd_warn(options->events,
+                  "the history before revision %" PRIu64 " is not converted, because that revision "
+                  "changes a key twice; the current keys are not affected",
+                  keys->repeated_at);
+        keys->meta.compact_revision = keys->repeated_at;
+        rc = classify_all(keys, err);
+    }
+    if (rc != MS_OK) {
+        etcd_keys_destroy(keys);
+        return rc;
+    }
+    if (keys->orphans > 0) {
+        etcd_warn(options->events,
+                  "%" PRIu64 " keys are attached to leases that do not exist; as in etcd, these "
+                  "keys will not expire",
+                  keys->orphans);
+    }
+    *meta = keys->meta;
+    *out = keys;
+    return MS_OK;
+}
+
+void etcd_keys_destroy(struct etcd_keys *keys)
+{
+    if (keys != NULL) {
+        free(keys->dropped);
+        sorter_destroy(keys->attachments);
+        sorter_destroy(keys->versions);
+        free(keys->leases);
+        free(keys);
+    }
+}
+
+size_t etcd_keys_lease_count(const struct etcd_keys *keys)
+{
+    return keys->lease_count;
+}
+
+static int export_history_size(const struct etcd_keys *keys, struct ms_err *err)
+{
+    struct history_size history_size = {.count = 0};
+
+    for (size_t i = 0; i < HISTORY_BINS; i++) {
+        if (keys->bins[i].bytes > 0) {
+            history_size_add(&history_size, keys->bins[i].revision, keys->bins[i].bytes);
+        }
+    }
+    return history_size_export(&history_size, keys->sink, err);
+}
+
+int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, struct ms_err *err)
+{
+    const struct bolt_reader *bolt = keys->options.bolt;
+    int rc;
+
+    keys->sink = sink;
+    rc = sorter_scan(keys->attachments, export_attachment, keys, err);
+    if (rc == MS_OK) {
+        rc = bolt_reader_scan(bolt, ETCD_BUCKET_LEASE, false, export_lease, keys, err);
+    }
+    if (rc == MS_OK) {
+        rc = export_history_size(keys, err);
+    }
+    if (rc == MS_OK) {
+        begin_scan(keys);
+        rc = sorter_scan(keys->versions, export_version, keys, err);
+    }
+    if (rc == MS_OK) {
+        rc = flush_revs(keys, err);
+    }
+    if (rc == MS_OK) {
+        begin_scan(keys);
+        rc = bolt_reader_scan(bolt, ETCD_BUCKET_KEY, true, export_change, keys, err);
+    }
+    return rc;
+}

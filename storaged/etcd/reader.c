@@ -1,0 +1,414 @@
+/*
+ * Opens and verifies etcd's database, reads its metadata, and writes the converted snapshot.
+ */
+#include "storaged/etcd/reader.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include <openssl/evp.h>
+
+#include "common/be.h"
+#include "common/decimal.h"
+#include "common/file.h"
+#include "common/version.h"
+#include "storaged/engine/version_record.h"
+#include "storaged/etcd/bolt_reader.h"
+#include "storaged/etcd/member_files.h"
+#include "storaged/etcd/read_auth.h"
+#include "storaged/etcd/read_keys.h"
+#include "storaged/etcd/read_wal.h"
+#include "storaged/etcd/schema.h"
+#include "storaged/snapshot/verify.h"
+
+/* The latest storage version of etcd that this reader knows. */
+#define STORAGE_MAJOR 3
+#define STORAGE_MINOR 7
+
+/* The name of the source engine in the header of the converted snapshot. */
+#define ENGINE_NAME "etcd"
+
+#define CHUNK_BYTES 65536
+
+struct reader {
+    const struct etcd_read_options *options;
+    struct etcd_member_files files;
+    int fd;
+    struct bolt_reader bolt;
+    struct etcd_wal_database database;
+    struct etcd_auth auth;
+    struct etcd_keys *keys;
+    struct etcd_summary summary;
+    struct engine_snapshot_info info;
+};
+
+bool etcd_reader_recognizes(const char *path)
+{
+    struct etcd_member_files files;
+    bool is_bolt;
+    int fd;
+
+    if (!etcd_member_files_find(path, &files)) {
+        return false;
+    }
+    if (files.is_dir) {
+        return true;
+    }
+    fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    is_bolt = fd >= 0 && (files.snap_dir[0] != '\0' || bolt_reader_recognizes(fd));
+    ms_file_close(fd);
+    return is_bolt;
+}
+
+/* ---- the file ---- */
+
+static int hash_file(const struct reader *reader, uint64_t size_bytes, EVP_MD_CTX *sum,
+                     struct ms_err *err)
+{
+    const struct etcd_read_events *events = &reader->options->events;
+    uint8_t chunk[CHUNK_BYTES];
+
+    for (uint64_t at = 0; at < size_bytes; at += sizeof(chunk)) {
+        const size_t wanted = MIN(sizeof(chunk), size_bytes - at);
+        const ssize_t got = ms_file_read_at(reader->fd, chunk, wanted, (off_t)at);
+
+        if (got != (ssize_t)wanted) {
+            return ms_err_set(err, MS_EIO, got < 0 ? errno : 0, "cannot read at byte %" PRIu64, at);
+        }
+        if (EVP_DigestUpdate(sum, chunk, wanted) != 1) {
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        }
+        events->progress(events->ctx, "verifying etcd's snapshot", at, size_bytes);
+    }
+    return MS_OK;
+}
+
+/* Checks the SHA-256 that follows the first size_bytes bytes of the file. */
+static int verify_sha256(const struct reader *reader, uint64_t size_bytes, struct ms_err *err)
+{
+    uint8_t stored[ETCD_SNAPSHOT_SHA256_BYTES];
+    uint8_t computed[EVP_MAX_MD_SIZE];
+    EVP_MD_CTX *sum = EVP_MD_CTX_new();
+    int rc = sum != NULL && EVP_DigestInit_ex(sum, EVP_sha256(), NULL) == 1
+                 ? hash_file(reader, size_bytes, sum, err)
+                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+
+    if (rc == MS_OK && (EVP_DigestFinal_ex(sum, computed, NULL) != 1 ||
+                        ms_file_read_at(reader->fd, stored, sizeof(stored), (off_t)size_bytes) !=
+                            (ssize_t)sizeof(stored))) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read the SHA-256 checksum");
+    }
+    if (rc == MS_OK && memcmp(computed, stored, sizeof(stored)) != 0) {
+        rc = ms_err_set(err, MS_ECORRUPT, 0, "SHA-256 checksum mismatch");
+    }
+    EVP_MD_CTX_free(sum);
+    return rc;
+}
+
+static int open_database(struct reader *reader, struct ms_err *err)
+{
+    uint64_t size_bytes;
+    struct stat st;
+    int rc;
+
+    reader->fd = ms_file_open(AT_FDCWD, reader->files.database, O_RDONLY);
+    if (reader->fd < 0 && errno == ENOENT && reader->files.is_dir) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "the file does not exist, so this member has no data of the v3 API; use "
+                          "a snapshot or the data directory of another member");
+    }
+    if (reader->fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot open the file");
+    }
+    /* A running etcd holds an exclusive lock. This lock also keeps etcd from starting meanwhile. */
+    if (flock(reader->fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the file is locked, because etcd is still running; stop etcd first, or "
+                          "use a snapshot from `etcdctl snapshot save`");
+    }
+    if (fstat(reader->fd, &st) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot determine the size of the file");
+    }
+    size_bytes = (uint64_t)st.st_size;
+    reader->summary.is_snapshot =
+        size_bytes % ETCD_SNAPSHOT_ALIGN_BYTES == ETCD_SNAPSHOT_SHA256_BYTES;
+    size_bytes -= reader->summary.is_snapshot ? ETCD_SNAPSHOT_SHA256_BYTES : 0;
+    rc = bolt_reader_init(&reader->bolt, reader->fd, size_bytes, err);
+    return rc == MS_OK && reader->summary.is_snapshot ? verify_sha256(reader, size_bytes, err) : rc;
+}
+
+/* ---- metadata ---- */
+
+/* Removes a decimal number and the dot after it from *text. */
+static bool take_version_part(struct etcd_bytes *text, uint64_t *out)
+{
+    const uint8_t *dot = memchr(text->data, '.', text->len_bytes);
+    const size_t len_bytes = dot != NULL ? (size_t)(dot - text->data) : 0;
+
+    if (dot == NULL || !ms_decimal_parse((const char *)text->data, len_bytes, out)) {
+        return false;
+    }
+    *text = (struct etcd_bytes){dot + 1, text->len_bytes - len_bytes - 1};
+    return true;
+}
+
+static int check_storage_version(struct etcd_bytes text, struct ms_err *err)
+{
+    uint64_t major;
+    uint64_t minor;
+
+    if (!take_version_part(&text, &major) || !take_version_part(&text, &minor)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the storage version is malformed");
+    }
+    if (major > STORAGE_MAJOR || (major == STORAGE_MAJOR && minor > STORAGE_MINOR)) {
+        return ms_err_set(err, MS_EVERSION, 0,
+                          "the storage version %" PRIu64 ".%" PRIu64 " is newer than %d.%d, the "
+                          "latest version that is supported",
+                          major, minor, STORAGE_MAJOR, STORAGE_MINOR);
+    }
+    return MS_OK;
+}
+
+/* Raises *number to the integer at the start of `value`, which must have len_bytes bytes. */
+static int raise_to(uint64_t *number, struct etcd_bytes value, size_t len_bytes, struct ms_err *err)
+{
+    if (value.len_bytes != len_bytes || ms_be_get_u64(value.data) > ETCD_NUMBER_MAX) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "a record in the bucket \"" ETCD_BUCKET_META "\" is malformed");
+    }
+    *number = MAX(*number, ms_be_get_u64(value.data));
+    return MS_OK;
+}
+
+static int on_version(void *ctx, struct etcd_bytes name, struct etcd_bytes value,
+                      struct ms_err *err)
+{
+    (void)ctx;
+    return etcd_bytes_equal(name, ETCD_META_STORAGE_VERSION) ? check_storage_version(value, err)
+                                                             : MS_OK;
+}
+
+static int on_meta(void *ctx, struct etcd_bytes name, struct etcd_bytes value, struct ms_err *err)
+{
+    struct reader *reader = ctx;
+    struct ms_store_meta *meta = &reader->info.meta;
+
+    if (etcd_bytes_equal(name, ETCD_META_CONSISTENT_INDEX)) {
+        return raise_to(&reader->database.consistent_index, value, sizeof(uint64_t), err);
+    }
+    if (etcd_bytes_equal(name, ETCD_META_TERM)) {
+        reader->database.records_every_index = true;
+        return raise_to(&meta->applied_term, value, sizeof(uint64_t), err);
+    }
+    /* A compaction takes effect when it is scheduled, even if etcd has not finished it. */
+    if (etcd_bytes_equal(name, ETCD_META_FINISHED_COMPACT) ||
+        etcd_bytes_equal(name, ETCD_META_SCHEDULED_COMPACT)) {
+        return raise_to(&meta->compact_revision, value, ETCD_REVISION_BYTES, err);
+    }
+    return MS_OK;
+}
+
+static int on_alarm(void *ctx, struct etcd_bytes message, struct etcd_bytes value,
+                    struct ms_err *err)
+{
+    struct proto_field fields[ETCD_ALARM_TYPE + 1];
+    struct reader *reader = ctx;
+
+    (void)value;
+    if (!proto_reader_fields(message, fields, ETCD_ALARM_TYPE + 1)) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the record of an alarm is malformed");
+    }
+    reader->database.has_alarms = true;
+    etcd_warn(&reader->options->events, "etcd's member %" PRIx64 " has an active alarm, %s",
+              fields[ETCD_ALARM_MEMBER_ID].integer,
+              fields[ETCD_ALARM_TYPE].integer == ETCD_ALARM_CORRUPT
+                  ? "CORRUPT; make sure that this data comes from a healthy member"
+                  : "NOSPACE; the alarm is not converted");
+    return MS_OK;
+}
+
+static int read_metadata(struct reader *reader, struct ms_err *err)
+{
+    const struct bolt_reader *bolt = &reader->bolt;
+    const struct ms_auth *auth = &reader->auth.state;
+    struct ms_store_meta *meta = &reader->info.meta;
+    /* The version comes first, because a later version may encode the other records differently. */
+    int rc = bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_version, NULL, err);
+
+    if (rc == MS_OK) {
+        rc = bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_meta, reader, err);
+    }
+    if (rc == MS_OK) {
+        rc = bolt_reader_scan(bolt, ETCD_BUCKET_ALARM, false, on_alarm, reader, err);
+    }
+    if (rc == MS_OK) {
+        rc = etcd_auth_read(bolt, &reader->options->events, &reader->auth, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    meta->applied = MAX(reader->database.consistent_index, 1);
+    meta->applied_term = MAX(meta->applied_term, 1);
+    reader->database.has_auth = auth->is_enabled;
+    reader->summary.has_auth = auth->is_enabled;
+    reader->summary.users = ms_auth_all(auth, MS_AUTH_ADD_USER).count;
+    reader->summary.roles = ms_auth_all(auth, MS_AUTH_ADD_ROLE).count;
+    return MS_OK;
+}
+
+/* Checks that a database without a checksum has all of the member's data. */
+static int check_member(struct reader *reader, struct ms_err *err)
+{
+    const struct etcd_read_events *events = &reader->options->events;
+    const struct etcd_member_files *files = &reader->files;
+    struct etcd_wal_report report = {0};
+    int rc = files->wal_dir[0] == '\0'
+                 ? MS_ENOENT
+                 : etcd_wal_check(files->wal_dir, &reader->database, events, &report, err);
+
+    if (rc == MS_ENOENT && files->is_dir) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0,
+                          "the database may lack acknowledged writes, and member/wal has no WAL to "
+                          "compare it with; if etcd ran with --wal-dir and was stopped gracefully, "
+                          "name the file member/snap/db instead of the directory");
+    }
+    if (rc == MS_ENOENT) {
+        etcd_warn(events, "this file has no checksum, and etcd's WAL is not next to it; if it was "
+                          "copied from a member that was running or had crashed, it may lack "
+                          "acknowledged writes");
+        return MS_OK;
+    }
+    if (rc == MS_OK && !report.has_v2_writes) {
+        rc = etcd_member_files_find_v2_keys(files->snap_dir, &report.has_v2_writes, err);
+    }
+    if (rc == MS_OK && report.has_v2_writes) {
+        etcd_warn(events, "this member has stored keys through etcd's v2 API; they are not "
+                          "converted, because metastore has only the v3 API");
+    }
+    reader->summary.cluster_id = report.cluster_id;
+    return rc;
+}
+
+/* ---- the converted snapshot ---- */
+
+/* Verifies the converted items, and passes them to `next` unless it is NULL. */
+static int export_items(struct reader *reader, const struct engine_sink *next, struct ms_err *err)
+{
+    struct content_verifier *verifier = NULL;
+    struct engine_sink sink;
+    int rc = content_verifier_create(next, &verifier, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    content_verifier_sink(verifier, &sink);
+    rc = etcd_auth_export(&reader->auth, reader->info.meta.applied, &sink, err);
+    if (rc == MS_OK) {
+        rc = version_record_export(&sink, reader->info.cluster_version, err);
+    }
+    if (rc == MS_OK) {
+        rc = etcd_keys_export(reader->keys, &sink, err);
+    }
+    if (rc == MS_OK) {
+        rc = content_verifier_finish(verifier, &reader->info, err);
+    }
+    content_verifier_destroy(verifier);
+    return rc;
+}
+
+static int write_snapshot(struct reader *reader, struct ms_err *err)
+{
+    struct snapshot_writer *writer = NULL;
+    struct engine_sink sink;
+    uint64_t content_bytes;
+    int rc = snapshot_writer_create(reader->options->output, &writer, err);
+
+    if (rc == MS_OK) {
+        rc = snapshot_writer_begin(writer, &reader->info, ENGINE_NAME, err);
+    }
+    if (rc == MS_OK) {
+        snapshot_writer_sink(writer, &sink);
+        rc = export_items(reader, &sink, err);
+    }
+    if (rc == MS_OK) {
+        rc = snapshot_writer_finish(writer, &content_bytes, err);
+    }
+    snapshot_writer_destroy(writer);
+    return rc;
+}
+
+static int convert(struct reader *reader, struct ms_err *err)
+{
+    const struct etcd_read_options *options = reader->options;
+    const struct etcd_keys_options keys = {.bolt = &reader->bolt,
+                                           .events = &options->events,
+                                           .scratch_dir = options->scratch_dir,
+                                           .sort_bytes = options->sort_bytes};
+    struct engine_snapshot_info *info = &reader->info;
+    int rc = open_database(reader, err);
+
+    if (rc == MS_OK) {
+        rc = read_metadata(reader, err);
+    }
+    if (rc == MS_OK && !reader->summary.is_snapshot) {
+        rc = check_member(reader, err);
+    }
+    if (rc == MS_OK) {
+        rc = etcd_keys_create(&keys, &info->meta, &reader->keys, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    /* Version 2 is the first one that has users and roles. */
+    info->cluster_version = MS_CLUSTER_VERSION_2;
+    /* The tombstones at the compact revision are kept, so that a watch can start there. */
+    info->compacted_to = MAX(info->meta.compact_revision, 1) - 1;
+    reader->summary.meta = info->meta;
+    reader->summary.leases = etcd_keys_lease_count(reader->keys);
+    return options->output != NULL ? write_snapshot(reader, err) : export_items(reader, NULL, err);
+}
+
+/* Returns the advice for an error whose message does not already contain any. */
+static const char *remedy_for(int rc)
+{
+    if (rc == MS_ECORRUPT) {
+        return "; use another copy, or save a new snapshot with `etcdctl snapshot save`";
+    }
+    return rc == MS_EVERSION ? "; use a later release of metastore, or `metastorectl import --from`"
+                             : "";
+}
+
+int etcd_reader_run(const struct etcd_read_options *options, struct etcd_summary *out,
+                    struct ms_err *err)
+{
+    struct reader *reader = calloc(1, sizeof(*reader));
+    struct ms_err cause = {0};
+    int rc;
+
+    if (reader == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory while reading %s", options->path);
+    }
+    reader->options = options;
+    reader->fd = -1;
+    if (!etcd_member_files_find(options->path, &reader->files)) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "%s is not a data directory of etcd", options->path);
+    } else if ((rc = convert(reader, &cause)) != MS_OK) {
+        (void)ms_err_set(err, rc, 0, "etcd %s %s%s: %s%s",
+                         reader->summary.is_snapshot ? "snapshot" : "database",
+                         reader->files.database, rc == MS_ECORRUPT ? " is corrupt" : "", cause.text,
+                         remedy_for(rc));
+    } else {
+        *out = reader->summary;
+    }
+    etcd_keys_destroy(reader->keys);
+    ms_auth_fini(&reader->auth.state);
+    ms_file_close(reader->fd);
+    free(reader);
+    return rc;
+}
