@@ -76,8 +76,8 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
 }
 
 /*
- * Records the time at which the current term's leader became known. A term has only one leader, so
- * the time stays valid for the whole term, even across a raftd restart.
+ * Records the time at which the current term's leader became known, and counts the leader change. A
+ * term has only one leader, so neither changes again in that term, even across a raftd restart.
  */
 static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
 {
@@ -86,6 +86,7 @@ static void update_leader_since(struct ms_metrics *metrics, const struct raft_ba
     }
     if (basic->lead != 0 && ms_metrics_get(metrics, MS_METRIC_RAFT_LEADER_SINCE) == 0) {
         ms_metrics_set(metrics, MS_METRIC_RAFT_LEADER_SINCE, ms_clock_wall_ms() / 1000);
+        ms_metrics_add(metrics, MS_METRIC_RAFT_ELECTIONS, 1);
     }
 }
 
@@ -97,6 +98,7 @@ static void update_metrics(struct ms_metrics *metrics, const struct raft_basic_s
     ms_metrics_set(metrics, MS_METRIC_RAFT_COMMIT, basic->commit);
     ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEADER, basic->state == RAFT_STATE_LEADER ? 1 : 0);
     ms_metrics_set(metrics, MS_METRIC_RAFT_HAS_LEADER, basic->lead != 0 ? 1 : 0);
+    ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEARNER, status->is_learner);
     ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION, status->cluster_version);
     ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION_MAX, status->max_cluster_version);
     ms_metrics_set(metrics, MS_METRIC_LOG_STALLED, status->log_stalled);

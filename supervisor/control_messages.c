@@ -69,6 +69,7 @@ static void on_ready(struct supervisor *s, struct worker *worker)
     }
     worker->state = WORKER_RUNNING;
     worker->ready_at = ms_clock_now();
+    health_measure(s);
     if (worker->lost_at.ns != 0) {
         ms_metrics_add(s->metrics, worker->role->downtime_metric,
                        ms_clock_elapsed_ns(worker->lost_at, worker->ready_at));

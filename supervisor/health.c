@@ -1,6 +1,7 @@
 /*
  * Worker health checks: pings the workers and replaces those that stop responding.
  */
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -73,16 +74,29 @@ static void extend_if_busy(struct worker *worker, struct ms_instant now)
     }
 }
 
-static void measure_memory(const struct supervisor *s)
+void health_measure(const struct supervisor *s)
 {
     uint64_t bytes = process_resident_bytes(getpid());
+    uint64_t fds = process_open_fds(getpid());
+    struct rlimit limit;
 
     for (size_t i = 0; i < s->workers.count; i++) {
-        if (s->workers.workers[i].pid > 0) {
-            bytes += process_resident_bytes(s->workers.workers[i].pid);
+        const struct worker *worker = &s->workers.workers[i];
+
+        if (worker->pid > 0) {
+            const uint64_t count = process_open_fds(worker->pid);
+
+            bytes += process_resident_bytes(worker->pid);
+            fds += count > 0 ? count
+                             : ms_metrics_peek(s->metrics_page, worker->role->role,
+                                               worker->instance, MS_METRIC_API_CONNECTIONS);
         }
     }
     ms_metrics_set(s->metrics, MS_METRIC_RESIDENT_BYTES, bytes);
+    ms_metrics_set(s->metrics, MS_METRIC_OPEN_FDS, fds);
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        ms_metrics_set(s->metrics, MS_METRIC_MAX_FDS, limit.rlim_cur);
+    }
 }
 
 void health_check(struct supervisor *s)
@@ -92,7 +106,7 @@ void health_check(struct supervisor *s)
     bool was_suspended = ms_clock_elapsed_ms(s->last_tick, now) >= deadline_ms / 2;
 
     s->last_tick = now;
-    measure_memory(s);
+    health_measure(s);
     for (size_t i = 0; i < s->workers.count; i++) {
         struct worker *worker = &s->workers.workers[i];
         struct ms_control_ping ping;

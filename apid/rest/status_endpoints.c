@@ -11,7 +11,7 @@
  * Initial buffer size for /metrics. If the output does not fit, it is rendered again into a larger
  * buffer.
  */
-#define METRICS_BYTES ((size_t)64 << 10)
+#define METRICS_BYTES ((size_t)128 << 10)
 
 static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
 {

@@ -56,8 +56,16 @@ void call_finish(struct store_call *call, const struct store_result *result)
     call->done(call->ctx, result);
 }
 
+static void count_failure(const struct store_call *call)
+{
+    if (call->kind->counts_failures) {
+        ms_metrics_add(call->store->options.metrics, MS_METRIC_PROPOSALS_FAILED, 1);
+    }
+}
+
 void call_fail(struct store_call *call, enum store_status status)
 {
+    count_failure(call);
     call_finish(call, &(struct store_result){.status = status});
 }
 
@@ -71,6 +79,7 @@ void store_cancel(struct store_call *call)
     if (call->kind->cancel != NULL) {
         call->kind->cancel(call);
     }
+    count_failure(call);
     call_audit(call, NULL);
     call_unlink(call);
 }

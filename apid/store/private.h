@@ -81,6 +81,7 @@ struct store {
     size_t calls_bytes;       /* memory held by pending store calls */
 
     struct inflight proposals;
+    size_t proposal_count;         /* number of entries in `proposals` */
     struct ms_instant repeated_at; /* last time that pending proposals were checked for resending */
     /* true if storaged has reported that the storage engine is full */
     bool is_full;
@@ -165,6 +166,8 @@ struct store_call_kind {
     /* Optional. Records the end of a call that has an origin. `result` is NULL if it is canceled.
      */
     void (*audit)(const struct store_call *call, const struct store_result *result);
+    /* If true, a call that fails or is canceled counts as a failed proposal in the metrics. */
+    bool counts_failures;
 };
 
 /*

@@ -17,6 +17,7 @@ static struct store_proposal *proposal_of(struct inflight_op *inflight)
 
 static void detach(struct store_call *call)
 {
+    call->store->proposal_count--;
     inflight_remove(&call->store->proposals, &((struct store_proposal *)call)->inflight);
 }
 
@@ -44,6 +45,7 @@ static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TI
                                                       .detach = detach,
                                                       .extend = extend,
                                                       .outlasts_halt = outlasts_halt,
+                                                      .counts_failures = true,
                                                       .audit = audit_records_proposal};
 
 /* ---- admission ------------------------------------------------------------------------------- */
@@ -128,6 +130,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
      * of pending calls.
      */
     (void)inflight_add(&store->proposals, &proposal->inflight);
+    store->proposal_count++;
     proposals_send(store);
 }
 

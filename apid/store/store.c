@@ -26,6 +26,7 @@ void store_pump(struct store *store, struct ms_instant now)
     ms_link_flush(&store->raftd.link);
     ms_link_flush(&store->storaged.link);
     ms_metrics_set(metrics, MS_METRIC_API_INFLIGHT, store->deadlines.count);
+    ms_metrics_set(metrics, MS_METRIC_PROPOSALS_PENDING, store->proposal_count);
     ms_metrics_set(metrics, MS_METRIC_RING_PROPOSE, ms_link_backlog_bytes(&store->raftd.link));
 }
 

@@ -72,6 +72,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
 
 void v3_init(struct v3 *v3)
 {
+    ms_metrics_rpc_abandon_open(v3->metrics);
     ms_queue_init(&v3->streams);
     ms_queue_init(&v3->decompress_waiters);
     ms_queue_init(&v3->yielded);
@@ -161,6 +162,10 @@ static void on_grpc(struct v3 *v3, struct http_exchange *exchange,
     if (error == V3_ERROR_NONE) {
         requests_begin(v3, &reply, handlers[reply.call->id], input);
         return;
+    }
+    if (call != NULL) {
+        ms_metrics_rpc_started(v3->metrics, call->id);
+        ms_metrics_rpc_handled(v3->metrics, call->id, v3_error_code(error), 0);
     }
     response = reply_error(&reply, v3_error_code(error), v3_error_text(error));
     http_respond(exchange, &response);

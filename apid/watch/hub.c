@@ -412,8 +412,6 @@ void watch_send(struct watch_hub *hub)
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES, hub->watch_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCH_STREAMS, hub->stream_count);
     ms_metrics_set(hub->options.metrics, MS_METRIC_WATCHES_UNSYNCED, hub->unsynced_count);
-    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES, hub->watch_count);
-    ms_metrics_set(hub->options.metrics, MS_METRIC_ETCD_WATCHES_UNSYNCED, hub->unsynced_count);
 }
 
 int watch_next_due_ms(const struct watch_hub *hub, struct ms_instant now)

@@ -56,3 +56,11 @@ bool peers_is_loopback_only(const struct peers *peers)
 {
     return !peers->options.uses_tls && !peers->options.allows_plaintext;
 }
+
+void peers_count_traffic(const struct peers *peers, node_id peer,
+                         const struct ms_peer_traffic *traffic)
+{
+    if (peers->options.metrics != NULL) {
+        ms_metrics_add_peer(peers->options.metrics, peer, traffic);
+    }
+}

@@ -74,7 +74,7 @@ def watch(results, servers, args):
                 read_result(client, metastore)
                 results.add("PUT/s with idle watches", "metastore",
                             wrk(metastore, "put", 64, args.seconds)[0])
-            await_gauge(metastore, "metastore_watches", lambda count: count == 0)
+            await_gauge(metastore, "etcd_debugging_mvcc_watcher_total", lambda count: count == 0)
 
 
 def leases(results, servers, args):

@@ -106,7 +106,7 @@ class EtcdSettings(ApiCase):
         self.node, = self.start_cluster(1, "--history=1", "--history-retention=0", f"--history-max-bytes={UNLIMITED}")
         for _ in range(2):
             revision = self.call("kv/put", key=b64("/k"))["header"]["revision"]
-        until(lambda: self.metric("metastore_store_compact_revision") == int(revision))
+        until(lambda: self.metric("etcd_debugging_mvcc_compact_revision") == int(revision))
 
     def test_new_passwords_use_bcrypt(self):
         self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=5")

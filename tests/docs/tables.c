@@ -44,6 +44,8 @@ static int print_metrics(void)
     for (enum ms_route route = 0; route < MS_ROUTE_COUNT; route++) {
         ms_metrics_count_request(ms_metrics_slot(page, MS_ROLE_APID, 0), route, 200);
     }
+    ms_metrics_observe_peer(ms_metrics_slot(page, MS_ROLE_RAFTD, 0), 1, 0);
+    ms_metrics_rpc_started(ms_metrics_slot(page, MS_ROLE_APID, 0), 0);
     ms_metrics_count_blocked_call(page, MS_ROLE_APID, 0);
     len_bytes = ms_metrics_render(page, text, sizeof(text));
     ms_metrics_page_unmap(page);

@@ -163,7 +163,7 @@ Test(etcd_limits, busy_stream_does_not_starve_other_clients)
 
     node_start(&node, NULL);
     fd = begin_call("/v3/watch", repeat("", "{}", 500000, "{\"create_request\":{}}"));
-    await("/metrics", NULL, "\nmetastore_watch_streams 1\n");
+    await("/metrics", NULL, "\netcd_debugging_mvcc_watch_stream_total 1\n");
     for (; !has_response(fd, 0); served++) {
         ASSERT_STATUS(http_get(client, "/version", &response), 200);
     }
@@ -236,9 +236,9 @@ Test(etcd_limits, idle_watch_stream_is_freed_on_disconnect)
 
     node_start(&node, NULL);
     fd = begin_call("/v3/watch", "{}");
-    await("/metrics", NULL, "\nmetastore_watch_streams 1\n");
+    await("/metrics", NULL, "\netcd_debugging_mvcc_watch_stream_total 1\n");
     (void)close(fd);
-    await("/metrics", NULL, "\nmetastore_watch_streams 0\n");
+    await("/metrics", NULL, "\netcd_debugging_mvcc_watch_stream_total 0\n");
     node_finish(&node);
 }
 

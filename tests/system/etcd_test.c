@@ -236,7 +236,7 @@ static void await_watches(const char *count)
     const struct ms_instant start = ms_clock_now();
     char line[64];
 
-    (void)snprintf(line, sizeof(line), "\nmetastore_watches %s\n", count);
+    (void)snprintf(line, sizeof(line), "\netcd_debugging_mvcc_watcher_total %s\n", count);
     do {
         cr_assert_lt(ms_clock_elapsed_ms(start, ms_clock_now()), NODE_DEADLINE_MS);
         ASSERT_STATUS(http_get(client, "/metrics", &response), 200);

@@ -88,7 +88,7 @@ static uint64_t metric(size_t at, const char *name)
     char line[128];
     const char *found;
 
-    (void)snprintf(line, sizeof(line), "\nmetastore_%s ", name);
+    (void)snprintf(line, sizeof(line), "\n%s ", name);
     cr_assert_eq(get(at, "/metrics"), 200);
     found = strstr(response.body, line);
     cr_assert_not_null(found, "no metric %s", name);
@@ -106,7 +106,7 @@ static void pause_ms(uint64_t ms)
  */
 static void wait_compacted(size_t at, uint64_t revision)
 {
-    while (metric(at, "store_compact_revision") < revision) {
+    while (metric(at, "etcd_debugging_mvcc_compact_revision") < revision) {
         (void)put(at, "/tick", "1");
         pause_ms(20);
     }
@@ -231,16 +231,16 @@ Test(history, only_a_lack_of_space_on_some_member_compacts_recent_history)
      * Stop at a given history size rather than after a fixed number of writes, because a retried
      * write can be applied twice.
      */
-    while (metric(0, "history_bytes") < (uint64_t)VALUES * VALUE_BYTES) {
+    while (metric(0, "metastore_history_bytes") < (uint64_t)VALUES * VALUE_BYTES) {
         (void)put(0, "/w", value);
     }
-    cr_assert_eq(metric(0, "store_compact_revision"), 0);
+    cr_assert_eq(metric(0, "etcd_debugging_mvcc_compact_revision"), 0);
     for (int i = 0; i < VALUES / 3; i++) {
         (void)put(0, "/w", value);
     }
     wait_compacted(0, first + 1);
-    cr_assert_gt(metric(follower, "history_forced_compactions_total"), 0);
+    cr_assert_gt(metric(follower, "metastore_history_forced_compactions_total"), 0);
     cr_assert(node_log_has(&cluster.nodes[follower].node, "compacting history early"));
-    cr_assert_eq(metric(0, "history_forced_compactions_total"), 0);
+    cr_assert_eq(metric(0, "metastore_history_forced_compactions_total"), 0);
     end();
 }

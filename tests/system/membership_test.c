@@ -255,8 +255,6 @@ Test(membership, traffic_between_members_shows_in_the_metrics)
     static const char *const names[] = {
         "\nmetastore_peer_messages_total{direction=\"sent\"} ",
         "\nmetastore_peer_messages_total{direction=\"received\"} ",
-        "\nmetastore_peer_bytes_total{direction=\"sent\"} ",
-        "\nmetastore_peer_bytes_total{direction=\"received\"} ",
     };
     struct ms_instant since = ms_clock_now();
     unsigned leader = start_three_with_data();

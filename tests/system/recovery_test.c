@@ -171,9 +171,9 @@ Test(recovery, history_is_compacted_automatically)
     while (line == NULL) { /* If this loop never ends, the test's timeout fails the test. */
         put_numbers(0, 50);
         ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
-        line = strstr(response.body, "\nmetastore_store_compact_revision ");
+        line = strstr(response.body, "\netcd_debugging_mvcc_compact_revision ");
         if (line != NULL &&
-            strtoull(line + strlen("\nmetastore_store_compact_revision "), NULL, 10) < 2) {
+            strtoull(line + strlen("\netcd_debugging_mvcc_compact_revision "), NULL, 10) < 2) {
             line = NULL;
         }
     }

@@ -528,7 +528,7 @@ Test(rest, status_endpoints_respond)
     cr_assert_not_null(strstr(response.body, "\"metastore\""));
     ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
     cr_assert_eq(strncmp(http_header(&response, "content-type"), "text/plain", 10), 0);
-    cr_assert_not_null(strstr(response.body, "\nmetastore_raft_is_leader 1\n"));
+    cr_assert_not_null(strstr(response.body, "\netcd_server_is_leader 1\n"));
     cr_assert_not_null(
         strstr(response.body, "\nmetastore_http_requests_total{route=\"put\",code=\"204\"} 1\n"));
     cr_assert_not_null(strstr(

@@ -149,14 +149,14 @@ function startHint({id, peerUrl}, members) {
 
 function tiles({leader, term, members, version, metrics}) {
     const ledFor = metrics.timeMs / 1000 - metrics.sum('raft_leader_since_timestamp_seconds');
-    const hasLeader = leader && metrics.sum('raft_has_leader');
+    const hasLeader = leader && metrics.sum('etcd_server_has_leader');
 
     return h('dl.tiles',
         tile('Leader', leader ? `node ${leader}` : 'none',
             hasLeader ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election'),
         tile('Members', count(members.length), `Quorum: ${quorum(voterCount())}`),
-        tile('Keys', count(metrics.sum('store_keys')),
-            `revision ${count(metrics.sum('store_revision'))}`),
+        tile('Keys', count(metrics.sum('etcd_debugging_mvcc_keys_total')),
+            `revision ${count(metrics.sum('etcd_debugging_mvcc_current_revision'))}`),
         tile('Data', size(metrics.sum('store_bytes')), `${version.storage} engine`));
 }
 
@@ -173,9 +173,11 @@ function sizes(metrics) {
     const rows = {
         'Data size limit': size(metrics.sum('store_limit_bytes') || NaN),
         'Memory (all processes)': size(metrics.sum('process_resident_memory_bytes') || NaN),
-        'Retained history': plural(gap('store_revision', 'store_compact_revision'), 'revision'),
+        'Retained history': plural(gap('etcd_debugging_mvcc_current_revision',
+            'etcd_debugging_mvcc_compact_revision'), 'revision'),
         'Log since the last snapshot': entries(gap('log_last_index', 'snapshot_index')),
-        'Committed, not yet applied': entries(gap('raft_commit_index', 'store_applied_index')),
+        'Committed, not yet applied': entries(gap('etcd_server_proposals_committed_total',
+            'etcd_server_proposals_applied_total')),
     };
 
     return h('dl.sizes',

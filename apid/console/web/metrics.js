@@ -80,7 +80,7 @@ export function between(before, after) {
     const responses = (where) =>
         after.sum('http_requests_total', where) - before.sum('http_requests_total', where);
     const times = (routes) => increase(before, after, 'http_request_duration_seconds', on(routes));
-    const syncs = increase(before, after, 'wal_sync_duration_seconds');
+    const syncs = increase(before, after, 'etcd_disk_wal_fsync_duration_seconds');
     const failures = responses(({route, code}) => route !== 'health' && code >= 500);
 
     return {

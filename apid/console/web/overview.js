@@ -68,7 +68,7 @@ function summaryTiles(samples, span, metrics) {
 
     return [
         tile('Writes per second', count(last.writes),
-            `revision ${count(metrics.sum('store_revision'))}`),
+            `revision ${count(metrics.sum('etcd_debugging_mvcc_current_revision'))}`),
         tile('Reads per second', count(last.reads),
             plural(metrics.sum('http_connections'), 'connection')),
         tile('Median write latency', latency(last.writeMedian),

@@ -47,6 +47,9 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
         return (struct v3_span){0};
     }
     len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
+    if (reply->metrics != NULL) {
+        ms_metrics_add_unshared(reply->metrics, MS_METRIC_GRPC_BYTES_SENT, len_bytes);
+    }
     if (reply_is_grpc(reply)) {
         text[0] = 0; /* The message is not compressed. */
         ms_be_put_u32(text + 1, (uint32_t)len_bytes);

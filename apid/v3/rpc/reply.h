@@ -18,6 +18,7 @@
 
 #include "apid/http/http.h"
 #include "apid/v3/rpc/error.h"
+#include "common/ipc/metrics.h"
 #include "common/v3/codec.h"
 
 /* Size of the prefix of every gRPC message: a compression flag and the length. */
@@ -27,6 +28,7 @@ struct reply {
     struct http_exchange *exchange;
     const struct v3_call *call;
     const struct v3_codec *codec; /* v3_proto for gRPC, or v3_json for the JSON gateway. */
+    struct ms_metrics *metrics;   /* Counts the bytes of the messages. May be NULL. */
     /* If true, an error response includes grpc-accept-encoding in its trailers. */
     bool send_accept_encoding;
 };

@@ -116,11 +116,16 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     rpc->is_busy = true;
     rpc->has_processed = true;
     rpc->started = ms_clock_now();
+    if (rpc->opened.ns == 0) {
+        rpc->opened = rpc->started;
+    }
     v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes) + txn_arena_bytes(rpc));
     request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
     rpc->request = request;
     if (request != NULL) {
         rc = rpc->reply.codec->decode(type, text, &rpc->arena, request, &err);
+        ms_metrics_add_unshared(rpc->v3->metrics, MS_METRIC_GRPC_BYTES_RECEIVED,
+                                len_bytes - text->len_bytes);
     }
     if (rc == MS_EFULL || (rc == MS_OK && is_too_large(rpc, len_bytes))) {
         rpc_reject(rpc, V3_ERROR_TOO_LARGE);
@@ -366,6 +371,7 @@ static size_t on_body(void *memory, const uint8_t *body, size_t len_bytes, bool 
 
 static void on_gone(void *memory)
 {
+    rpc_count_end(memory, V3_CANCELLED);
     rpc_release(memory);
 }
 
@@ -418,12 +424,15 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     rpc->v3 = v3;
     rpc->handler = handler;
     rpc->reply = *reply;
+    rpc->reply.metrics = v3->metrics;
+    ms_metrics_rpc_started(v3->metrics, reply->call->id);
     rpc->has_client_deadline = input->timeout_ms > 0 && input->timeout_ms < v3->timeout_ms;
     rpc->timeout_ms = rpc->has_client_deadline ? input->timeout_ms : v3->timeout_ms;
     if (input->timeout_ms > v3->timeout_ms) {
         rpc->scan_deadline = ms_clock_add_ms(ms_clock_now(), input->timeout_ms);
     }
     if (rpc_is_long_lived(reply->call)) {
+        rpc->opened = ms_clock_now();
         rpc->requires_leader = rpc_has_require_leader_header(exchange);
         streams_add(rpc, input->timeout_ms);
         if (!http_admit_long_lived(exchange, reply->call->id == V3_CALL_LEASE_KEEP_ALIVE

@@ -90,16 +90,25 @@ void rpc_release(struct rpc *rpc)
     free(rpc->inbox);
 }
 
+uint64_t rpc_count_end(const struct rpc *rpc, enum v3_code code)
+{
+    const uint64_t duration_ns =
+        rpc->opened.ns == 0 ? 0 : ms_clock_elapsed_ns(rpc->opened, ms_clock_now());
+
+    ms_metrics_rpc_handled(rpc->v3->metrics, rpc->reply.call->id, code, duration_ns);
+    return duration_ns;
+}
+
 void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *response)
 {
     const enum ms_route route = route_of(rpc);
     struct http_exchange *exchange = rpc->reply.exchange;
     const bool has_sent = rpc->has_sent;
+    const uint64_t duration_ns = rpc_count_end(rpc, code);
 
     ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
     if (!rpc_is_long_lived(rpc->reply.call)) {
-        ms_metrics_observe_request(rpc->v3->metrics, route,
-                                   ms_clock_elapsed_ns(rpc->started, ms_clock_now()));
+        ms_metrics_observe_request(rpc->v3->metrics, route, duration_ns);
     }
     rpc_release(rpc);
     if (has_sent) {

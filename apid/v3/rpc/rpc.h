@@ -72,6 +72,8 @@ struct rpc {
     struct v3_response_header header;
     /* Start of the request timeout. Store calls time out timeout_ms after this time. */
     struct ms_instant started;
+    /* When the call began. A unary call sets it when its request is decoded. */
+    struct ms_instant opened;
     uint64_t timeout_ms;
     /*
      * Extended deadline for range scans, or 0 for none. It is set to the client's deadline if the
@@ -249,6 +251,9 @@ void rpc_release_request(struct rpc *rpc);
  * exchange.
  */
 void rpc_release(struct rpc *rpc);
+
+/* Counts the end of the call in the gRPC metrics. Returns the call's duration in nanoseconds. */
+uint64_t rpc_count_end(const struct rpc *rpc, enum v3_code code);
 
 /*
  * Ends the RPC with `response`, records its metrics and releases its resources. If response

@@ -47,6 +47,7 @@ static void send_chunk(struct rpc *rpc, void *chunk, size_t len_bytes)
     const struct response headers = reply_headers(&rpc->reply);
 
     rpc->has_sent = true;
+    ms_metrics_add_unshared(rpc->v3->metrics, MS_METRIC_GRPC_BYTES_SENT, len_bytes);
     http_send_chunk(rpc->reply.exchange, &headers, chunk, len_bytes);
 }
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 enum {
-    TEXT_BYTES = 256 * 1024
+    TEXT_BYTES = 512 * 1024
 };
 
 struct metrics_fixture {
@@ -139,18 +139,36 @@ Test(metrics, histogram_buckets_are_cumulative)
 
     metrics_fixture_init(&f);
     slot = ms_metrics_slot(f.page, MS_ROLE_STORAGED, 0);
-    ms_metrics_observe(slot, MS_HISTOGRAM_WAL_SYNC, 0);
-    ms_metrics_observe(slot, MS_HISTOGRAM_WAL_SYNC, 10000);
-    ms_metrics_observe(slot, MS_HISTOGRAM_WAL_SYNC, 10001);
-    ms_metrics_observe(slot, MS_HISTOGRAM_WAL_SYNC, 40000);
-    ms_metrics_observe(slot, MS_HISTOGRAM_WAL_SYNC, UINT64_C(100000000000));
-    assert_line(&f, "metastore_wal_sync_duration_seconds_bucket{le=\"1e-05\"} 2");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_bucket{le=\"2e-05\"} 3");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_bucket{le=\"4e-05\"} 4");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_bucket{le=\"20.97152\"} 4");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_bucket{le=\"+Inf\"} 5");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_sum 100.000060001");
-    assert_line(&f, "metastore_wal_sync_duration_seconds_count 5");
+    ms_metrics_observe(slot, MS_HISTOGRAM_SNAPSHOT, 0);
+    ms_metrics_observe(slot, MS_HISTOGRAM_SNAPSHOT, 10000);
+    ms_metrics_observe(slot, MS_HISTOGRAM_SNAPSHOT, 10001);
+    ms_metrics_observe(slot, MS_HISTOGRAM_SNAPSHOT, 40000);
+    ms_metrics_observe(slot, MS_HISTOGRAM_SNAPSHOT, UINT64_C(100000000000));
+    assert_line(&f, "metastore_snapshot_duration_seconds_bucket{le=\"1e-05\"} 2");
+    assert_line(&f, "metastore_snapshot_duration_seconds_bucket{le=\"2e-05\"} 3");
+    assert_line(&f, "metastore_snapshot_duration_seconds_bucket{le=\"4e-05\"} 4");
+    assert_line(&f, "metastore_snapshot_duration_seconds_bucket{le=\"20.97152\"} 4");
+    assert_line(&f, "metastore_snapshot_duration_seconds_bucket{le=\"+Inf\"} 5");
+    assert_line(&f, "metastore_snapshot_duration_seconds_sum 100.000060001");
+    assert_line(&f, "metastore_snapshot_duration_seconds_count 5");
+    metrics_fixture_fini(&f);
+}
+
+Test(metrics, a_full_table_drops_the_peer_that_was_updated_least_recently)
+{
+    const struct ms_peer_traffic traffic = {.sent_bytes = 1};
+    struct metrics_fixture f;
+    struct ms_metrics *slot;
+
+    metrics_fixture_init(&f);
+    slot = ms_metrics_slot(f.page, MS_ROLE_RAFTD, 0);
+    for (node_id id = 2; id <= 0xff; id++) {
+        ms_metrics_add_peer(slot, 1, &traffic);
+        ms_metrics_add_peer(slot, id, &traffic);
+    }
+    assert_line(&f, "etcd_network_peer_sent_bytes_total{To=\"1\"} 254");
+    assert_line(&f, "etcd_network_peer_sent_bytes_total{To=\"ff\"} 1");
+    cr_assert_null(strstr(f.text, "To=\"2\""));
     metrics_fixture_fini(&f);
 }
 
@@ -188,7 +206,7 @@ Test(metrics, request_latency_is_recorded_by_route)
 Test(metrics, each_name_has_one_help_line_and_adjacent_samples)
 {
     struct metrics_fixture f;
-    char seen[128][96];
+    char seen[256][96];
     size_t seen_count = 0;
     char current[96] = "";
     char *rest;
@@ -203,7 +221,7 @@ Test(metrics, each_name_has_one_help_line_and_adjacent_samples)
             for (size_t i = 0; i < seen_count; i++) {
                 cr_assert_str_neq(seen[i], current, "described twice");
             }
-            cr_assert_lt(seen_count, 128);
+            cr_assert_lt(seen_count, 256);
             (void)strcpy(seen[seen_count++], current);
         } else if (strncmp(line, "# TYPE ", 7) == 0) {
             cr_assert_eq(strncmp(line + 7, current, strlen(current)), 0, "%s", line);

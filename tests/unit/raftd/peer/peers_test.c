@@ -26,7 +26,6 @@ static void check_messages_arrive(bool has_key)
     }
     peers_stats(two->peers, &stats);
     cr_assert_eq(stats.messages_received, 1000);
-    cr_assert_gt(stats.bytes_received, 1000 * 88);
     network_destroy(network);
 }
 
