@@ -93,6 +93,9 @@ bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
 
+/* Returns the size of all unsent responses, which counts toward their memory limit. */
+size_t http_unsent_total(const struct http_server *server);
+
 /* Sends a complete response and ends the exchange. For a HEAD request, the body is omitted. */
 void http_respond(struct http_exchange *exchange, const struct response *response);
 

@@ -50,8 +50,13 @@ void store_cursor_seek(struct store_cursor *cursor, const struct ms_op *range,
         .range = range->range,
         .get = {.revision = revision_of(cursor, range), .filter = range->get.filter},
     };
-    cursor->keys_left = outline != NULL ? outline->keys : UINT64_MAX;
-    cursor->order = outline != NULL ? outline->order : (struct ms_kv_list){0};
+    if (outline != NULL) {
+        cursor->keys_left = outline->keys;
+        cursor->order = outline->order;
+    } else {
+        cursor->keys_left = UINT64_MAX;
+        cursor->order.count = 0;
+    }
 }
 
 /* ---- results ---- */

@@ -5,6 +5,7 @@
  */
 #include <signal.h>
 
+#include "tests/support/users.h"
 #include "tests/system/grpc_fixture.h"
 
 SYSTEM_SUITE(large_reads);
@@ -383,6 +384,40 @@ Test(large_reads, clients_that_stop_reading_delay_nobody_and_can_vanish)
     cr_assert_eq(nghttp2_session_send(grpc.session), 0);
     end("");
     await_large_reads(0);
+    finish();
+}
+
+/* Each result is below 8 MiB, but together they exceed the memory limit for unsent responses. */
+Test(large_reads, lists_are_sent_in_pages_when_memory_is_short)
+{
+    int fds[40];
+
+    start("memory");
+    for (size_t i = 0; i < 40; i++) {
+        char status[sizeof("HTTP/1.1 200")];
+        bool closed;
+
+        fds[i] = begin_call("/v3/kv/range", "{" ALL_KEYS ",\"limit\":20}");
+        (void)http_raw_read(fds[i], status, sizeof(status), NODE_DEADLINE_MS, &closed);
+        cr_assert_str_eq(status, "HTTP/1.1 200");
+    }
+    for (size_t i = 0; i < 40; i++) {
+        (void)close(fds[i]);
+    }
+    finish();
+}
+
+Test(large_reads, a_revoked_permission_ends_a_response)
+{
+    start("memory");
+    users_as_root(client, "auth/user/add", "{'name':'root','password':'secret'}");
+    users_as_root(client, "auth/user/grant", "{'user':'root','role':'root'}");
+    begin("KV/Range", all_keys(0, 0));
+    /* Enabling authentication takes all permissions away from anonymous clients. */
+    users_as_root(client, "auth/enable", "{}");
+    end("3");
+    cr_assert_str_eq(call.text, "etcdserver: user name is empty");
+    cr_assert_str_not_empty(check_keys(only_message(), LETTERS));
     finish();
 }
 

@@ -260,23 +260,16 @@ void rpc_done(struct rpc *rpc)
     rpc_process_requests(rpc);
 }
 
-bool rpc_try_respond(struct rpc *rpc, const void *message)
+void rpc_respond(struct rpc *rpc, const void *message)
 {
     struct response response;
 
-    if (!reply_message(&rpc->reply, message, &response)) {
-        return false;
-    }
-    rpc_finish(rpc, V3_OK, &response);
-    return true;
-}
-
-void rpc_respond(struct rpc *rpc, const void *message)
-{
     if (rpc->reply.call->streams != V3_STREAMS_NOTHING) {
         rpc_send(rpc, message);
         rpc_done(rpc);
-    } else if (!rpc_try_respond(rpc, message)) {
+    } else if (reply_message(&rpc->reply, message, &response)) {
+        rpc_finish(rpc, V3_OK, &response);
+    } else {
         rpc_reject(rpc, V3_ERROR_BUSY);
     }
 }

@@ -31,12 +31,6 @@ void requests_resume(struct v3 *v3);
  */
 void rpc_respond(struct rpc *rpc, const void *response);
 
-/*
- * Like rpc_respond(), for a unary call. Returns false and leaves the call open if the response
- * would exceed the memory limit for unsent responses.
- */
-bool rpc_try_respond(struct rpc *rpc, const void *response);
-
 /* Lets a unary call send its response in parts, and enables the call's on_sent callback. */
 void rpc_stream_response(struct rpc *rpc);
 

@@ -4,23 +4,6 @@
 #include "apid/v3/services/large_response.h"
 #include "apid/v3/services/operation.h"
 #include "apid/v3/services/services.h"
-#include "common/kv/read_txn.h"
-
-/*
- * Handles a result for which no response can be built in memory. A read is repeated, and its result
- * is sent in pages. A write cannot be repeated, so it fails with `error`. So does the read of a
- * single key, because one page would need the same memory.
- */
-static void on_too_large(struct rpc *rpc, enum v3_error error)
-{
-    const struct ms_op *op = &rpc->op;
-
-    if (op->kind == MS_OP_RANGE ? !ms_key_range_is_single(&op->range) : ms_op_is_read(op)) {
-        large_response_begin(rpc);
-    } else {
-        rpc_reject(rpc, error);
-    }
-}
 
 /*
  * Builds and sends the response for a store result. The top-level response gets a full header,
@@ -30,33 +13,29 @@ static void on_too_large(struct rpc *rpc, enum v3_error error)
     do {                                                                           \
         struct v3_##kind##_response response;                                      \
                                                                                    \
-        if ((result)->op == NULL ||                                                \
-            !v3_##kind##_build_response((result)->op, &(rpc)->arena, &response)) { \
-            on_too_large((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                      \
+        if (!v3_##kind##_build_response((result)->op, &(rpc)->arena, &response)) { \
+            rpc_reject((rpc), V3_ERROR_RESPONSE_TOO_LARGE);                        \
             return;                                                                \
         }                                                                          \
         response.header = rpc_header((rpc), (result)->op->revision);               \
-        if (!rpc_try_respond((rpc), &response)) {                                  \
-            on_too_large((rpc), V3_ERROR_BUSY);                                    \
-        }                                                                          \
+        rpc_respond((rpc), &response);                                             \
     } while (0)
 
 static void operate(struct rpc *rpc, enum v3_error error, bool serializable, rpc_next *next)
 {
     if (error != V3_ERROR_NONE) {
         rpc_reject(rpc, error);
-        return;
+    } else {
+        large_response_prepare(rpc);
+        rpc_operate(rpc, serializable, next);
     }
-    if (rpc->op.kind == MS_OP_TXN || !ms_key_range_is_single(&rpc->op.range)) {
-        rpc->op.read.bytes_max = large_response_threshold_bytes(rpc->v3);
-        rpc->tolerated_code = MS_RESULT_RESULT_TOO_LARGE;
-    }
-    rpc_operate(rpc, serializable, next);
 }
 
 static void on_range(struct rpc *rpc, const struct store_result *result)
 {
-    RESPOND_WITH_RESULT(rpc, result, range);
+    if (!large_response_begin(rpc, result)) {
+        RESPOND_WITH_RESULT(rpc, result, range);
+    }
 }
 
 void v3_kv_range(struct rpc *rpc)
@@ -120,7 +99,9 @@ void v3_kv_delete_range(struct rpc *rpc)
 
 static void on_txn(struct rpc *rpc, const struct store_result *result)
 {
-    RESPOND_WITH_RESULT(rpc, result, txn);
+    if (!large_response_begin(rpc, result)) {
+        RESPOND_WITH_RESULT(rpc, result, txn);
+    }
 }
 
 void v3_kv_txn(struct rpc *rpc)

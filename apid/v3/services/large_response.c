@@ -14,12 +14,20 @@
 
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/skeleton.h"
+#include "common/kv/read_txn.h"
 
 /*
  * Upper bound on a result for which the response is built at once. A larger value would block the
  * event loop for too long. A smaller value would make more reads scan their range twice.
  */
-#define THRESHOLD_BYTES_MAX ((size_t)8 << 20)
+#define RESULT_BYTES_MAX ((size_t)8 << 20)
+
+/* A result up to this size is never sent in pages, because that would need more memory. */
+#define RESULT_BYTES_MIN ((size_t)4 << 10)
+
+/* A response is at most this many times larger than its result, which happens with tiny keys. */
+#define PROTO_GROWTH 2
+#define JSON_GROWTH  5
 
 /* A padding field has a field number that RangeResponse does not use, and a 3-byte length. */
 #define PADDING_TAG          (15 << 3 | 2)
@@ -35,11 +43,6 @@ struct large_response {
     uint64_t gap_left_bytes; /* For gRPC, the number of bytes that the current gap still needs. */
     enum v3_error error;     /* If set, the remaining gaps are padded, and the call then fails. */
 };
-
-uint32_t large_response_threshold_bytes(const struct v3 *v3)
-{
-    return (uint32_t)MIN(v3->responses_max / 4, THRESHOLD_BYTES_MAX);
-}
 
 /* Queues a buffer from http_chunk_alloc(). */
 static void send_chunk(struct rpc *rpc, void *chunk, size_t len_bytes)
@@ -233,8 +236,50 @@ static void on_outline(struct rpc *rpc, const struct store_result *result)
     }
 }
 
-void large_response_begin(struct rpc *rpc)
+/* ---- choosing between one response and pages ---- */
+
+/*
+ * Returns the memory that lists may use if their responses are built at once. The rest is kept for
+ * pages, watches and small responses.
+ */
+static size_t lists_share_bytes(const struct v3 *v3)
 {
-    rpc_stream_response(rpc);
-    rpc_read_outline(rpc, on_outline);
+    return v3->responses_max / 4;
+}
+
+void large_response_prepare(struct rpc *rpc)
+{
+    if (rpc->op.kind == MS_OP_TXN || !ms_key_range_is_single(&rpc->op.range)) {
+        rpc->op.read.bytes_max = (uint32_t)MIN(lists_share_bytes(rpc->v3), RESULT_BYTES_MAX);
+        rpc->tolerated_code = MS_RESULT_RESULT_TOO_LARGE;
+    }
+}
+
+/* Returns true if there is enough memory to build the whole response for `result`. */
+static bool has_space(const struct rpc *rpc, const struct ms_op_result *result)
+{
+    const size_t result_bytes = result->kvs.left_bytes + result->list.left_bytes;
+    const size_t growth = reply_is_grpc(&rpc->reply) ? PROTO_GROWTH : JSON_GROWTH;
+    const size_t used_bytes = http_unsent_total(rpc->v3->http);
+
+    if (result_bytes > PAGER_PAGE_BYTES && used_bytes + result_bytes > lists_share_bytes(rpc->v3)) {
+        return false;
+    }
+    return result_bytes <= RESULT_BYTES_MIN ||
+           used_bytes + growth * result_bytes <= rpc->v3->responses_max;
+}
+
+bool large_response_begin(struct rpc *rpc, const struct store_result *result)
+{
+    if (result->op != NULL &&
+        (rpc->op.read.bytes_max == 0 || has_space(rpc, result->op) || !ms_op_is_read(&rpc->op))) {
+        return false;
+    }
+    if (ms_op_is_read(&rpc->op)) {
+        rpc_stream_response(rpc);
+        rpc_read_outline(rpc, on_outline);
+    } else {
+        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE); /* A write cannot be executed again. */
+    }
+    return true;
 }

@@ -10,13 +10,17 @@
 
 #include "apid/v3/rpc/rpc.h"
 
-/* Returns the size of the largest read result for which the response is built at once. */
-uint32_t large_response_threshold_bytes(const struct v3 *v3);
+/*
+ * Limits the result of the operation in rpc->op to a size for which the response can be built at
+ * once. Call this function before rpc_operate(), and large_response_begin() from its callback.
+ */
+void large_response_prepare(struct rpc *rpc);
 
 /*
- * Executes the read-only operation in rpc->op again, and sends its result in pages. Call this
- * function from the callback of rpc_operate(), if the result was too large.
+ * Returns false if the caller should build the response from `result`. Otherwise the result is too
+ * large, or memory is short. This function then takes over the call, and returns true. It executes
+ * the read again and sends the result in pages.
  */
-void large_response_begin(struct rpc *rpc);
+bool large_response_begin(struct rpc *rpc, const struct store_result *result);
 
 #endif
