@@ -14,9 +14,14 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/client_urls.h"
+#include "common/config/listen_urls.h"
 #include "common/file.h"
 #include "common/log.h"
+#include "supervisor/self_signed.h"
 #include "supervisor/worker/control.h"
+
+#define URLS_BYTES (MS_CONFIG_LIST_BYTES + MS_CONFIG_LIST_BYTES + MS_CLIENT_URLS_BYTES)
 
 #define POLL_MS  1000
 #define RETRY_MS 60000 /* Unusable files are loaded again after this time, even if unchanged. */
@@ -68,6 +73,8 @@ static void load_files(const struct ms_tls_settings *settings, struct certificat
     for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
         out->validity[file] = ms_tls_context_validity(context, (enum ms_tls_file)file);
     }
+    out->requires_certificate =
+        (SSL_CTX_get_verify_mode(context) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0;
     SSL_CTX_free(context);
 }
 
@@ -130,6 +137,7 @@ static void finish_load(struct certificates *certificates, struct certificates_l
     certificates->retry_at = (struct ms_instant){0};
     ms_file_close(certificates->bundle_fd);
     certificates->bundle_fd = load->bundle_fd;
+    certificates->requires_certificate = load->requires_certificate;
     for (int file = 0; file < MS_TLS_FILE_COUNT; file++) {
         const int64_t until_s = load->validity[file].until_s;
 
@@ -229,14 +237,43 @@ static void on_timer(uv_timer_t *timer)
 
 /* ---- interface ---- */
 
-static void read_api_settings(const struct ms_config *config, struct ms_tls_settings *out)
+static bool api_is_self_signed(const struct ms_config *config)
 {
+    return config->auto_tls != 0 && config->tls_cert[0] == '\0';
+}
+
+static bool peer_is_self_signed(const struct ms_config *config)
+{
+    return config->peer_auto_tls != 0 && config->peer_tls_cert[0] == '\0' &&
+           config->cluster_key_file[0] == '\0';
+}
+
+static int read_api_settings(const struct ms_config *config, struct ms_tls_settings *out,
+                             struct ms_err *err)
+{
+    char urls[URLS_BYTES];
+    const struct self_signed_request request = {
+        .node_dir = config->node_dir, .kind = "client", .urls = urls};
+    char advertised[MS_CLIENT_URLS_BYTES];
+    char listening[MS_CONFIG_LIST_BYTES];
+
     memcpy(out->paths[MS_TLS_CERT], config->tls_cert, sizeof(config->tls_cert));
     memcpy(out->paths[MS_TLS_KEY], config->tls_key, sizeof(config->tls_key));
     memcpy(out->paths[MS_TLS_CA], config->tls_client_ca, sizeof(config->tls_client_ca));
     memcpy(out->paths[MS_TLS_CRL], config->tls_client_crl, sizeof(config->tls_client_crl));
     memcpy(out->cipher_suites, config->tls_cipher_suites, sizeof(config->tls_cipher_suites));
     out->min_version = config->tls_min_version;
+    out->allows_no_certificate = config->tls_client_auth == MS_TLS_CLIENT_AUTH_OPTIONAL;
+    if (!api_is_self_signed(config)) {
+        if (config->auto_tls != 0) {
+            ms_log_plain(MS_LOG_WARN, "ignoring --auto-tls, because --tls-cert is set");
+        }
+        return MS_OK;
+    }
+    ms_client_urls_of(config, advertised);
+    ms_listen_urls_for_clients(config, listening);
+    (void)snprintf(urls, sizeof(urls), "%s,%s,%s", advertised, listening, config->listen_metrics);
+    return self_signed_prepare(&request, out, err);
 }
 
 void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
@@ -257,8 +294,14 @@ void certificates_init_api(struct certificates *certificates, uv_loop_t *loop,
     (void)uv_timer_init(loop, &certificates->timer); /* Cannot fail. */
 }
 
-static void read_peer_settings(const struct ms_config *config, struct ms_tls_settings *out)
+static int read_peer_settings(const struct ms_config *config, struct ms_tls_settings *out,
+                              struct ms_err *err)
 {
+    char urls[URLS_BYTES];
+    const struct self_signed_request request = {
+        .node_dir = config->node_dir, .kind = "peer", .urls = urls};
+    char own_url[MS_PEER_URL_BYTES] = "";
+
     memcpy(out->paths[MS_TLS_CERT], config->peer_tls_cert, sizeof(config->peer_tls_cert));
     memcpy(out->paths[MS_TLS_KEY], config->peer_tls_key, sizeof(config->peer_tls_key));
     memcpy(out->paths[MS_TLS_CA], config->peer_tls_ca, sizeof(config->peer_tls_ca));
@@ -268,6 +311,22 @@ static void read_peer_settings(const struct ms_config *config, struct ms_tls_set
     memcpy(out->allowed_names, config->peer_tls_allowed_names,
            sizeof(config->peer_tls_allowed_names));
     out->min_version = MS_TLS_1_3;
+    out->allows_any_certificate = peer_is_self_signed(config);
+    if (!peer_is_self_signed(config)) {
+        if (config->peer_auto_tls != 0) {
+            ms_log_plain(MS_LOG_WARN, "ignoring --peer-auto-tls, because a cluster key or a peer "
+                                      "certificate is set");
+        }
+        return MS_OK;
+    }
+    ms_log_plain(MS_LOG_WARN,
+                 "--peer-auto-tls encrypts peer connections but does not authenticate peers, so "
+                 "anyone who can reach the peer port can read and change all data; use "
+                 "--cluster-key-file or --peer-tls-cert instead");
+    /* No peer checks the hosts in this certificate, so a missing URL does no harm. */
+    (void)ms_config_own_url(config, own_url, sizeof(own_url));
+    (void)snprintf(urls, sizeof(urls), "%s,%s", own_url, config->listen_peer_urls);
+    return self_signed_prepare(&request, out, err);
 }
 
 void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
@@ -291,10 +350,16 @@ void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
                            struct ms_err *err)
 {
+    struct ms_tls_settings settings = {0};
     struct certificates_load load;
     uint64_t fingerprint;
+    const int rc = certificates->read_settings(config, &settings, err);
 
-    certificates->read_settings(config, &certificates->settings);
+    if (rc != MS_OK) {
+        ms_metrics_add(certificates->metrics, MS_METRIC_TLS_RELOAD_FAILURES, 1);
+        return rc;
+    }
+    certificates->settings = settings;
     if (certificates->settings.paths[MS_TLS_CERT][0] == '\0' &&
         certificates->settings.paths[MS_TLS_CLUSTER_KEY][0] == '\0') {
         return MS_OK;
@@ -318,9 +383,23 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
     return load.rc;
 }
 
+int certificates_start(struct certificates *certificates, const struct ms_config *config,
+                       const struct privileges_user *user, struct ms_err *err)
+{
+    int rc;
+
+    if (certificates->role == MS_ROLE_APID ? api_is_self_signed(config)
+                                           : peer_is_self_signed(config)) {
+        privileges_use_files_as(user);
+    }
+    rc = certificates_configure(certificates, config, err);
+    privileges_use_files_as_self();
+    return rc;
+}
+
 bool certificates_authenticate(const struct certificates *certificates)
 {
-    return certificates->validity[MS_TLS_CA].until_s != 0;
+    return certificates->requires_certificate;
 }
 
 int certificates_send(const struct certificates *certificates, const struct worker *worker,

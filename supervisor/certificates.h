@@ -15,6 +15,7 @@
 #include "common/ipc/metrics.h"
 #include "common/tls/context.h"
 #include "common/tsan_annotations.h"
+#include "supervisor/privileges.h"
 #include "supervisor/worker/table.h"
 
 /* The result of reading and parsing the TLS files. */
@@ -23,6 +24,7 @@ struct certificates_load {
     struct ms_err err; /* Set if rc is not MS_OK. */
     int bundle_fd;     /* Set if rc is MS_OK. */
     struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
+    bool requires_certificate;
     size_t cluster_key_count;
 };
 
@@ -54,8 +56,12 @@ struct certificates {
     enum ms_role role; /* Role of the workers that use these TLS files. */
     /* For each TLS file that can expire, the gauge that reports its expiry time. */
     const enum ms_metric *expiry_metrics;
-    /* Copies the options for this kind of connection from the configuration. */
-    void (*read_settings)(const struct ms_config *config, struct ms_tls_settings *out);
+    /*
+     * Copies the options for this kind of connection from the configuration. Creates a self-signed
+     * certificate if the options ask for one.
+     */
+    int (*read_settings)(const struct ms_config *config, struct ms_tls_settings *out,
+                         struct ms_err *err);
     struct worker_table *workers;
     struct ms_metrics *metrics;
 
@@ -64,6 +70,7 @@ struct certificates {
     /* Descriptor of the TLS files in use (see common/tls/bundle.h), or -1 if TLS is disabled. */
     int bundle_fd;
     struct ms_tls_validity validity[MS_TLS_FILE_COUNT];
+    bool requires_certificate;                    /* See certificates_authenticate(). */
     struct ms_instant warn_at[MS_TLS_FILE_COUNT]; /* Earliest time of the next expiry warning. */
 
     uint64_t tried_fingerprint; /* Fingerprint of the files at the last attempt to load them. */
@@ -91,6 +98,13 @@ void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
  */
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
                            struct ms_err *err);
+
+/*
+ * Calls certificates_configure() at startup, before the supervisor has become `user`. A self-signed
+ * certificate is in the data directory, so the files are then opened as that user.
+ */
+int certificates_start(struct certificates *certificates, const struct ms_config *config,
+                       const struct privileges_user *user, struct ms_err *err);
 
 /*
  * Returns true if the TLS files currently in use require the other side of a connection to present

@@ -42,13 +42,16 @@ static void report(struct supervisor *s, enum ms_metric gauge, bool is_set, cons
 void exposure_check(struct supervisor *s)
 {
     const struct ms_instant now = ms_clock_now();
-    const bool is_exposed = listener_set_is_exposed(&s->listeners.api);
+    const bool exposes_plain = listener_set_is_exposed(&s->listeners.api, MS_LISTENER_PLAIN);
+    const bool admits_anyone =
+        exposes_plain || (listener_set_is_exposed(&s->listeners.api, MS_LISTENER_TLS) &&
+                          !certificates_authenticate(&s->api_certificates));
     const bool is_current = has_caught_up(s);
     const bool has_logins = storaged_gauge(s, MS_METRIC_AUTH_ENABLED) != 0;
 
     report(s, MS_METRIC_PEERS_UNPROTECTED,
            ms_config_peer_security(&s->config) == MS_PEERS_PLAINTEXT &&
-               listener_set_is_exposed(&s->listeners.peer),
+               listener_set_is_exposed(&s->listeners.peer, MS_LISTENER_PLAIN),
            "the peer port listens beyond loopback without TLS, so anyone who can reach it can read "
            "and change all data; set --peer-tls-cert or --cluster-key-file");
     if (has_logins || s->auth_seen_at.ns == 0) {
@@ -57,12 +60,11 @@ void exposure_check(struct supervisor *s)
     if (!has_logins && !is_current && ms_clock_elapsed_ms(s->auth_seen_at, now) < CATCH_UP_MS) {
         return;
     }
-    report(s, MS_METRIC_API_UNPROTECTED,
-           is_exposed && !has_logins && !certificates_authenticate(&s->api_certificates),
+    report(s, MS_METRIC_API_UNPROTECTED, admits_anyone && !has_logins,
            "the client API listens beyond loopback without authentication, so anyone who can "
            "reach it can read and change all data; use TLS, and either enable authentication or "
            "set --tls-client-ca");
-    report(s, MS_METRIC_API_CLEARTEXT, is_exposed && has_logins && s->config.tls_cert[0] == '\0',
+    report(s, MS_METRIC_API_CLEARTEXT, exposes_plain && has_logins,
            "the client API listens beyond loopback without TLS, so passwords and tokens cross the "
-           "network in clear text; set --tls-cert and --tls-key");
+           "network in clear text; set --tls-cert and --tls-key, and use only https URLs");
 }

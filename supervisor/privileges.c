@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -130,6 +131,21 @@ static int open_datadir(const struct ms_config *config, struct datadir *out, str
     return rc == MS_OK ? wal_dir_link(out, config, err) : rc;
 }
 
+void privileges_use_files_as(const struct privileges_user *user)
+{
+    if (user->must_switch) {
+        /* These calls cannot report an error. If they fail, privileges_drop() fails as well. */
+        (void)setfsgid(user->gid);
+        (void)setfsuid(user->uid);
+    }
+}
+
+void privileges_use_files_as_self(void)
+{
+    (void)setfsuid(geteuid());
+    (void)setfsgid(getegid());
+}
+
 int privileges_open_datadir(const struct ms_config *config, struct privileges_user *user,
                             struct datadir *out, struct ms_err *err)
 {
@@ -151,9 +167,7 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
     if (rc != MS_OK) {
         return rc;
     }
-    /* These calls cannot report an error. If they fail, privileges_drop() fails as well. */
-    (void)setfsgid(user->gid);
-    (void)setfsuid(user->uid);
+    privileges_use_files_as(user);
     if (faccessat(AT_FDCWD, config->node_dir, R_OK | W_OK | X_OK, AT_EACCESS) != 0 &&
         errno == EACCES) {
         rc = ms_err_set(err, MS_EPERM, errno,
@@ -162,8 +176,7 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
     } else {
         rc = open_datadir(config, out, err);
     }
-    (void)setfsuid(geteuid());
-    (void)setfsgid(getegid());
+    privileges_use_files_as_self();
     return rc;
 }
 
@@ -186,4 +199,18 @@ int privileges_drop(const struct ms_config *config, const struct privileges_user
                                   "enabled");
     }
     return ms_sandbox_hide_memory(err);
+}
+
+void privileges_raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max) {
+        return;
+    }
+    limit.rlim_cur = limit.rlim_max;
+    if (setrlimit(RLIMIT_NOFILE, &limit) != 0) {
+        ms_log(MS_LOG_WARN, "failed to raise the open file limit",
+               MS_F_STR("error", strerror(errno)));
+    }
 }

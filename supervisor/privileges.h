@@ -31,10 +31,25 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
                             struct datadir *out, struct ms_err *err);
 
 /*
+ * Makes the calling thread open and create files as `user`, until privileges_use_files_as_self().
+ * The thread can still bind privileged ports.
+ */
+void privileges_use_files_as(const struct privileges_user *user);
+
+/* Ends the effect of privileges_use_files_as(). */
+void privileges_use_files_as_self(void);
+
+/*
  * Permanently becomes `user`. Unless --sandbox is off, also hides the supervisor's memory from
  * other processes and from core dumps. Logs a warning if the workers will not be fully confined.
  */
 int privileges_drop(const struct ms_config *config, const struct privileges_user *user,
                     struct ms_err *err);
+
+/*
+ * Raises the open file limit to the hard limit. apid inherits the raised limit and needs one
+ * descriptor per client.
+ */
+void privileges_raise_descriptor_limit(void);
 
 #endif

@@ -1,8 +1,6 @@
 /*
  * Reports the overall state of the node to the service manager and to the log.
  */
-#include <inttypes.h>
-
 #include "common/log.h"
 #include "supervisor/notify.h"
 #include "supervisor/supervisor_private.h"
@@ -36,8 +34,8 @@ void service_status_send(struct supervisor *s)
     if (s->state != NODE_SERVING) {
         return;
     }
-    rc = notify_status(&err, "serving on %s port %ju, %zu of %zu workers running", s->config.listen,
-                       (uintmax_t)s->config.port, count_running(s), s->workers.count);
+    rc = notify_status(&err, "serving on %.160s, %zu of %zu workers running", s->listeners.api.urls,
+                       count_running(s), s->workers.count);
     s->status_pending = rc == MS_EAGAIN;
     if (!s->status_pending) {
         service_status_log_failure(rc, &err);
@@ -51,8 +49,8 @@ void service_status_workers_changed(struct supervisor *s)
 
     if (s->state == NODE_STARTING && running == s->workers.count) {
         s->state = NODE_SERVING;
-        ms_log(MS_LOG_INFO, "serving", MS_F_STR("listen", s->config.listen),
-               MS_F_U64("port", s->config.port), MS_F_U64("workers", running));
+        ms_log(MS_LOG_INFO, "serving", MS_F_STR("listen", s->listeners.api.urls),
+               MS_F_U64("workers", running));
         service_status_log_failure(notify_ready(&err), &err);
     }
     service_status_send(s);

@@ -60,7 +60,7 @@ static bool append(struct audit *audit, const struct ms_audit_record *record)
     return true;
 }
 
-/* Formats the address as HOST:PORT, or as "" if it is unknown. */
+/* Formats the address as HOST:PORT or unix:uid=UID,pid=PID, or as "" if it is unknown. */
 static void format_address(const struct audit_origin *origin, char dst[static ADDRESS_BYTES])
 {
     const struct in6_addr *v6 = &origin->address.v6.sin6_addr;
@@ -69,7 +69,10 @@ static void format_address(const struct audit_origin *origin, char dst[static AD
     const bool is_v6 = origin->address.any.sa_family == AF_INET6;
     char host[INET6_ADDRSTRLEN];
 
-    if (is_v6 && !IN6_IS_ADDR_V4MAPPED(v6)) {
+    if (origin->is_unix) {
+        (void)snprintf(dst, ADDRESS_BYTES, "unix:uid=%u,pid=%d", origin->process.uid,
+                       origin->process.pid);
+    } else if (is_v6 && !IN6_IS_ADDR_V4MAPPED(v6)) {
         (void)inet_ntop(AF_INET6, v6, host, sizeof(host)); /* cannot fail */
         (void)snprintf(dst, ADDRESS_BYTES, "[%s]:%u", host, port);
     } else if (is_v6 || origin->address.any.sa_family == AF_INET) {

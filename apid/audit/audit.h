@@ -8,6 +8,8 @@
 #define METASTORE_APID_AUDIT_AUDIT_H
 
 #include <netinet/in.h>
+#include <stdbool.h>
+#include <sys/socket.h>
 
 #include "common/err.h"
 #include "common/ipc/audit_record.h"
@@ -24,6 +26,8 @@ struct audit_origin {
         struct sockaddr_in v4;
         struct sockaddr_in6 v6;
     } address;
+    bool is_unix; /* if true, `process` identifies the client instead of `address` */
+    struct ucred process;
     /* The names are copied, because the request itself may delete or replace its user. */
     size_t user_bytes; /* can exceed the size of `user`, if the name was truncated */
     size_t certificate_bytes;

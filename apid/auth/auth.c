@@ -474,6 +474,7 @@ struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchang
 
     *origin = (struct audit_origin){
         .audit = audit, .api = api, .method = method, .certificate_bytes = name.len_bytes};
+    origin->is_unix = http_client_process(exchange, &origin->process);
     http_client_socket_address(exchange, &origin->address.any);
     if (name.len_bytes > 0) {
         memcpy(origin->certificate, name.data, MIN(name.len_bytes, sizeof(origin->certificate)));

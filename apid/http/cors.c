@@ -77,7 +77,8 @@ static bool is_disallowed(struct http_exchange *exchange)
  *
  * TLS requests are exempt, because the server's certificate would not match the attacker's host
  * name. gRPC calls are exempt, because browsers cannot make them. Checking gRPC calls would also
- * break etcd's clients, which put arbitrary names in :authority.
+ * break etcd's clients, which put arbitrary names in :authority. Requests over a Unix-domain
+ * socket are exempt, because browsers cannot connect to one.
  */
 static bool is_misdirected(const struct http_exchange *exchange, const struct request_input *input)
 {
@@ -86,7 +87,7 @@ static bool is_misdirected(const struct http_exchange *exchange, const struct re
     const char *allowed = options->allowed_hosts;
 
     if (allowed == NULL || connection->tls != NULL || connection->is_monitoring ||
-        input->framing != FRAMING_VALID ||
+        connection->is_unix || input->framing != FRAMING_VALID ||
         (http_is_multiplexed(exchange) &&
          request_text_starts_with(input->content_type, "application/grpc"))) {
         return false;

@@ -47,11 +47,15 @@ struct request_text http_credentials(const struct http_exchange *exchange);
 
 /*
  * The address of a client. Only the first 64 bits of an IPv6 address are kept, because one host can
- * own all addresses that share those bits.
+ * own all addresses that share those bits. On a Unix-domain socket, each local user counts as one
+ * address.
  */
 struct http_address {
     uint8_t bytes[16];
 };
+
+/* If the request came through a Unix-domain socket, identifies its sender and returns true. */
+bool http_client_process(const struct http_exchange *exchange, struct ucred *out);
 
 /* Returns the address from which the request came. */
 struct http_address http_client_address(const struct http_exchange *exchange);

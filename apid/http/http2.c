@@ -98,8 +98,8 @@ static bool collect_frames(struct http2_connection *connection)
 
 static bool is_finished(const struct http2_connection *connection)
 {
-    return nghttp2_session_want_read(connection->session) == 0 &&
-           nghttp2_session_want_write(connection->session) == 0;
+    return connection->credit < 0 || (nghttp2_session_want_read(connection->session) == 0 &&
+                                      nghttp2_session_want_write(connection->session) == 0);
 }
 
 static void on_written(h2o_socket_t *socket, const char *error);
@@ -168,6 +168,7 @@ static bool receive(struct http2_connection *connection)
             return false;
         }
         done_bytes += (size_t)consumed_bytes;
+        connection->keepalive.has_received = true;
         if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
             /*
              * Start the write now, so that is_stalled() can detect a client that keeps sending
@@ -267,6 +268,14 @@ static void close_connection(struct http_connection *base, enum http_close how)
 
 /* ---- timeouts and the memory limit ---- */
 
+static void ping(struct http2_connection *connection, struct ms_instant now)
+{
+    connection->pinged_at = now;
+    /* If memory is exhausted, skip this PING. At worst, the connection is closed as dead. */
+    (void)nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_NONE, NULL);
+    http2_schedule_flush(connection);
+}
+
 /* Ends the stream if its request or its response has made no progress for too long. */
 static void check_stream(struct http2_stream *stream, struct ms_instant now)
 {
@@ -320,10 +329,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
     http2_charge(connection, -CREDIT_PER_S * CHECK_EVERY_MS / 1000);
     if (connection->long_lived_count > 0 &&
         ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
-        connection->pinged_at = now;
-        /* If memory is exhausted, skip this PING. Another is sent after the next interval. */
-        (void)nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_NONE, NULL);
-        http2_schedule_flush(connection);
+        ping(connection, now);
     }
     if (node != NULL) {
         connection->busy_at = now;
@@ -342,6 +348,17 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
 static void measure_and_check(struct http2_connection *connection, struct http_usage *usage)
 {
     http_usage_add(usage, connection->body_bytes);
+    switch (keepalive_check(&connection->keepalive, &connection->server->options.keepalive,
+                            usage->at)) {
+    case KEEPALIVE_WAIT:
+        break;
+    case KEEPALIVE_PING:
+        ping(connection, usage->at);
+        break;
+    case KEEPALIVE_CLOSE:
+        destroy(connection);
+        return;
+    }
     check_connection(connection, usage->at);
 }
 
@@ -474,6 +491,7 @@ void http2_start(struct http_connection *base)
                                             .checked_at = now,
                                             .pinged_at = now,
                                             .busy_at = now,
+                                            .keepalive.has_received = true,
                                             .credit = HTTP2_CREDIT_MAX};
     ms_queue_init(&connection->streams);
     ms_queue_init(&connection->waiting);

@@ -42,6 +42,32 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
     }
 }
 
+void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame)
+{
+    static const char reason[] = "too_many_pings";
+    /*
+     * etcd applies its keepalive policy only to connections without TLS. Clients that ping while no
+     * call is open therefore work with etcd over TLS, and must keep working here.
+     */
+    const bool is_needless = connection->stream_count == 0 && connection->base->tls == NULL;
+
+    if (frame->hd.type != NGHTTP2_PING || (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 ||
+        connection->credit < 0 ||
+        keepalive_allows_ping(&connection->keepalive, &connection->server->options.keepalive,
+                              is_needless, ms_clock_now())) {
+        return;
+    }
+    /*
+     * Name the highest stream ID, because requests that follow the PING in the input may still run.
+     * A lower ID would invite the client to retry them. If memory is exhausted, the connection is
+     * closed without the frame.
+     */
+    (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE, INT32_MAX,
+                                NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)reason,
+                                sizeof(reason) - 1);
+    connection->credit = -1;
+}
+
 /*
  * Returns true if there is enough memory for another stream on this connection. Streams have a
  * per-connection and a server-wide memory limit. Usage must be below the given number of eighths of

@@ -44,6 +44,7 @@ struct http2_connection {
     struct ms_instant checked_at; /* Time of the last timeout check. */
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
     struct ms_instant busy_at;    /* Last time at which the connection had an open stream. */
+    struct keepalive keepalive;
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
     size_t out_bytes;
@@ -123,6 +124,12 @@ void http2_schedule_flush(struct http2_connection *connection);
  * with the HTTP/2 error ENHANCE_YOUR_CALM.
  */
 void http2_charge(struct http2_connection *connection, int32_t cost);
+
+/*
+ * Ignores a received frame unless it is a PING. If the client pings too often, closes the
+ * connection with the GOAWAY frame that gRPC clients know as "too_many_pings".
+ */
+void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame);
 
 /* Returns true if the memory limits allow another stream on this connection. */
 bool http2_may_open(const struct http2_connection *connection);

@@ -514,6 +514,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) {
         http2_charge(connection, FRAME_COST);
+        http2_limit_pings(connection, frame);
         return 0;
     }
     if (frame->hd.type == NGHTTP2_DATA && frame->hd.length == 0 && !is_end) {
@@ -550,6 +551,7 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     }
     if (frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS) {
         http2_charge(connection, -DATA_GAIN);
+        connection->keepalive.has_sent = true;
     }
     return 0;
 }

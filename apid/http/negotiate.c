@@ -5,6 +5,9 @@
  * preface, which is not a valid HTTP/1 request (prior knowledge, RFC 9113 3.3). Upgrading from
  * HTTP/1 is not supported: RFC 9113 deprecates it, and an upgrade would let requests bypass a
  * proxy's inspection.
+ *
+ * A listener may accept connections both with and without TLS. The first byte then tells them
+ * apart, because no HTTP request starts like a TLS handshake.
  */
 #include "apid/http/negotiate.h"
 
@@ -31,29 +34,6 @@ static void serve_http2(struct http_connection *connection)
     http2_start(connection);
 }
 
-/*
- * Selects HTTP/1 as soon as the input differs from the HTTP/2 preface, or HTTP/2 once the entire
- * preface has arrived.
- */
-static void on_first_bytes(h2o_socket_t *socket, const char *error)
-{
-    struct http_connection *connection = socket->data;
-    size_t len_bytes = socket->input->size;
-
-    if (error != NULL) {
-        h2o_socket_close(socket);
-        return;
-    }
-    if (len_bytes > NGHTTP2_CLIENT_MAGIC_LEN) {
-        len_bytes = NGHTTP2_CLIENT_MAGIC_LEN;
-    }
-    if (memcmp(socket->input->bytes, preface, len_bytes) != 0) {
-        serve_http1(connection);
-    } else if (len_bytes == NGHTTP2_CLIENT_MAGIC_LEN) {
-        serve_http2(connection);
-    }
-}
-
 static void on_handshake(h2o_socket_t *socket, const char *error)
 {
     struct http_connection *connection = socket->data;
@@ -71,6 +51,50 @@ static void on_handshake(h2o_socket_t *socket, const char *error)
     }
 }
 
+/* Starts the TLS handshake. libh2o passes any bytes that have already arrived to OpenSSL. */
+static void start_tls(struct http_connection *connection)
+{
+    const struct http_tls *tls = &connection->server->tls;
+    struct sockaddr_storage address;
+
+    connection->tls = connection->is_monitoring ? tls->monitoring : tls->api;
+    SSL_CTX_up_ref(connection->tls);
+    /*
+     * Make libh2o cache the client's address now, for later log messages. The address can no
+     * longer be queried once the client has reset the connection.
+     */
+    (void)h2o_socket_getpeername(connection->socket, (struct sockaddr *)&address);
+    h2o_socket_ssl_handshake(connection->socket, connection->tls, NULL, on_handshake);
+}
+
+/*
+ * Selects HTTP/1 as soon as the input differs from the HTTP/2 preface, or HTTP/2 once the entire
+ * preface has arrived.
+ */
+static void on_first_bytes(h2o_socket_t *socket, const char *error)
+{
+    struct http_connection *connection = socket->data;
+    size_t len_bytes = socket->input->size;
+
+    if (error != NULL) {
+        h2o_socket_close(socket);
+        return;
+    }
+    if (connection->may_use_tls && len_bytes > 0 && socket->input->bytes[0] == SSL3_RT_HANDSHAKE) {
+        h2o_socket_read_stop(socket);
+        start_tls(connection);
+        return;
+    }
+    if (len_bytes > NGHTTP2_CLIENT_MAGIC_LEN) {
+        len_bytes = NGHTTP2_CLIENT_MAGIC_LEN;
+    }
+    if (memcmp(socket->input->bytes, preface, len_bytes) != 0) {
+        serve_http1(connection);
+    } else if (len_bytes == NGHTTP2_CLIENT_MAGIC_LEN) {
+        serve_http2(connection);
+    }
+}
+
 void http_protocols_init(struct http_server *server)
 {
     server->protocols[0] = &http1_protocol;
@@ -78,7 +102,7 @@ void http_protocols_init(struct http_server *server)
     http1_setup(server);
 }
 
-void http_negotiate(struct http_connection *connection)
+void http_negotiate(struct http_connection *connection, bool may_be_plain)
 {
     /*
      * If the connection must be closed before its protocol is known, close it as an HTTP/1
@@ -87,16 +111,9 @@ void http_negotiate(struct http_connection *connection)
     connection->protocol = &http1_protocol;
     connection->socket->data = connection;
     connection->is_negotiating = true;
-    if (connection->tls != NULL) {
-        struct sockaddr_storage address;
-
-        /*
-         * Make libh2o cache the client's address now, for later log messages. The address can no
-         * longer be queried once the client has reset the connection.
-         */
-        (void)h2o_socket_getpeername(connection->socket, (struct sockaddr *)&address);
-        h2o_socket_ssl_handshake(connection->socket, connection->tls, NULL, on_handshake);
-    } else {
+    if (may_be_plain) {
         h2o_socket_read_start(connection->socket, on_first_bytes);
+    } else {
+        start_tls(connection);
     }
 }

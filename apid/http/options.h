@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "apid/http/keepalive.h"
 #include "apid/http/request.h"
 #include "common/config/config.h"
 
@@ -41,12 +42,7 @@ struct http_options {
      * ms_allowed_hosts_match()), or NULL to allow all. Its content may change between requests.
      */
     const char *allowed_hosts;
-    /*
-     * Whether API connections and monitoring connections use TLS. If a flag is true, call
-     * http_use_tls() before listening for those connections.
-     */
-    bool api_uses_tls;
-    bool monitoring_uses_tls;
+    struct keepalive_options keepalive;
     /*
      * Called for each request. `input` is valid until the response ends or the client disconnects.
      */

@@ -33,6 +33,23 @@
 #define CONNECTIONS_PER_MS 64
 
 /*
+ * Aborts a connection if one write takes longer than the send timeout. This replaces
+ * TCP_USER_TIMEOUT on a Unix-domain socket.
+ */
+static void check_write(struct http_connection *connection, struct ms_instant now)
+{
+    if (!h2o_socket_is_writing(connection->socket)) {
+        connection->write_seen_at.ns = 0;
+    } else if (connection->write_seen_at.ns == 0 ||
+               connection->write_position != connection->socket->bytes_written) {
+        connection->write_seen_at = now;
+        connection->write_position = connection->socket->bytes_written;
+    } else if (ms_clock_elapsed_ms(connection->write_seen_at, now) > connection->send_timeout_ms) {
+        http_connection_abort(connection);
+    }
+}
+
+/*
  * Closes connections that take too long to negotiate a protocol, and shuts down those that received
  * a TLS alert.
  */
@@ -44,6 +61,9 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
         struct http_connection *connection = MS_CONTAINER_OF(node, struct http_connection, node);
 
         node = ms_queue_next(&server->connections, node);
+        if (connection->is_unix) {
+            check_write(connection, now);
+        }
         if (connection->has_tls_alert && h2o_socket_is_reading(connection->socket)) {
             /*
              * Shut down the socket after a TLS alert. libh2o does not treat the alert as the end of

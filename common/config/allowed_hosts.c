@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/config/peer_url.h"
+#include "common/config/listen_urls.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 
@@ -39,14 +39,12 @@ static void append(char dst[static MS_ALLOWED_HOSTS_BYTES], const char *names)
 /* Appends the host of each URL in a comma-separated list. */
 static void append_url_hosts(char dst[static MS_ALLOWED_HOSTS_BYTES], const char *urls)
 {
-    while (*urls != '\0') {
-        const size_t url_bytes = strcspn(urls, ",");
-        struct ms_peer_url url;
+    struct ms_peer_url url;
 
-        if (ms_peer_url_parse(urls, url_bytes, &url) == MS_OK) {
+    while (ms_listen_urls_next(&urls, &url)) {
+        if (url.path[0] == '\0') {
             append(dst, url.host);
         }
-        urls += url_bytes + (urls[url_bytes] == ',');
     }
 }
 
@@ -63,6 +61,7 @@ void ms_allowed_hosts_of(const struct ms_config *config, char dst[static MS_ALLO
         append_url_hosts(dst, peer_url);
     }
     append(dst, config->listen);
+    append_url_hosts(dst, config->listen_client_urls);
     append_url_hosts(dst, config->advertise);
     append(dst, config->allowed_hosts);
 }

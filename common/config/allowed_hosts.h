@@ -14,7 +14,7 @@
 #include "common/config/config.h"
 
 /* Size of a buffer that holds any result of ms_allowed_hosts_of(). */
-#define MS_ALLOWED_HOSTS_BYTES (MS_CONFIG_LIST_BYTES + MS_CLIENT_URLS_BYTES + 1024)
+#define MS_ALLOWED_HOSTS_BYTES (2 * MS_CONFIG_LIST_BYTES + MS_CLIENT_URLS_BYTES + 1024)
 
 /*
  * Returns true if `list` is a valid value for --allowed-hosts: a comma-separated list of host names
@@ -24,7 +24,8 @@ bool ms_allowed_hosts_are_valid(const char *list);
 
 /*
  * Writes the comma-separated list of allowed names to dst: "localhost", the machine's host name,
- * the hosts in --listen, --advertise and the node's peer URL, and the entries of --allowed-hosts.
+ * the hosts in --listen, --listen-client-urls, --advertise and the node's peer URL, and the
+ * entries of --allowed-hosts.
  */
 void ms_allowed_hosts_of(const struct ms_config *config, char dst[static MS_ALLOWED_HOSTS_BYTES]);
 

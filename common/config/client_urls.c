@@ -1,10 +1,8 @@
 #include "common/config/client_urls.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "common/config/peer_url.h"
+#include "common/config/listen_urls.h"
 
 bool ms_client_urls_are_valid(const char *urls)
 {
@@ -22,27 +20,38 @@ bool ms_client_urls_are_valid(const char *urls)
     }
 }
 
+/* Appends the client listen URLs to dst. Omits those on loopback unless with_loopback is set. */
+static void append_listen_urls(const struct ms_config *config, bool with_loopback,
+                               char dst[static MS_CLIENT_URLS_BYTES])
+{
+    char list[MS_CONFIG_LIST_BYTES];
+    char text[MS_PEER_URL_BYTES];
+    struct ms_peer_url peer;
+    struct ms_peer_url url;
+    const bool has_peer_host = ms_config_own_url(config, text, sizeof(text)) == MS_OK &&
+                               ms_peer_url_parse(text, strlen(text), &peer) == MS_OK;
+
+    ms_listen_urls_for_clients(config, list);
+    for (const char *rest = list; ms_listen_urls_next(&rest, &url);) {
+        memcpy(text, url.text, sizeof(text));
+        if (ms_listen_url_is_wildcard(&url) && has_peer_host) {
+            ms_listen_url_with_host(&url, peer.host, text);
+        }
+        /* The second parse rejects port 0, to which no client can connect. */
+        if (ms_peer_url_parse(text, strlen(text), &url) == MS_OK &&
+            (with_loopback || !ms_peer_url_is_loopback(&url))) {
+            ms_listen_urls_append(dst, MS_CLIENT_URLS_BYTES, text);
+        }
+    }
+}
+
 void ms_client_urls_of(const struct ms_config *config, char dst[static MS_CLIENT_URLS_BYTES])
 {
-    const bool listens_everywhere =
-        strcmp(config->listen, "0.0.0.0") == 0 || strcmp(config->listen, "::") == 0;
-    const char *host = config->listen;
-    struct ms_peer_url peer;
-    char url[MS_PEER_URL_BYTES];
-    int written;
-
-    if (config->advertise[0] != '\0') {
-        memcpy(dst, config->advertise, sizeof(config->advertise));
-        return;
+    memcpy(dst, config->advertise, sizeof(config->advertise));
+    if (dst[0] == '\0') {
+        append_listen_urls(config, false, dst);
     }
-    if (listens_everywhere && ms_config_own_url(config, url, sizeof(url)) == MS_OK &&
-        ms_peer_url_parse(url, strlen(url), &peer) == MS_OK) {
-        host = peer.host;
-    }
-    written = snprintf(dst, MS_CLIENT_URLS_BYTES,
-                       strchr(host, ':') != NULL ? "%s://[%s]:%" PRIu64 : "%s://%s:%" PRIu64,
-                       config->tls_cert[0] != '\0' ? "https" : "http", host, config->port);
-    if (written < 0 || written >= MS_CLIENT_URLS_BYTES) {
-        dst[0] = '\0'; /* advertise no URL rather than a truncated URL */
+    if (dst[0] == '\0') {
+        append_listen_urls(config, true, dst);
     }
 }

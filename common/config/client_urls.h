@@ -15,7 +15,8 @@ bool ms_client_urls_are_valid(const char *urls);
 
 /*
  * Writes this node's client URLs to dst. Uses --advertise if it is set, and otherwise the listen
- * address. A wildcard listen address is replaced by the host of the node's peer URL.
+ * URLs, as many as fit. A wildcard listen address is replaced by the host of the node's peer URL.
+ * Loopback URLs and Unix-domain sockets are used only if the node has no other listen URL.
  */
 void ms_client_urls_of(const struct ms_config *config, char dst[static MS_CLIENT_URLS_BYTES]);
 

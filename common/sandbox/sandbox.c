@@ -95,7 +95,7 @@ int ms_sandbox_hide_memory(struct ms_err *err)
     return MS_OK;
 }
 
-int ms_sandbox_enter(enum ms_role role, int *out_listener, struct ms_err *err)
+int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err)
 {
     int rc = load_library_settings(err);
 
@@ -110,5 +110,5 @@ int ms_sandbox_enter(enum ms_role role, int *out_listener, struct ms_err *err)
         return rc;
     }
     rc = ms_sandbox_restrict_paths(err);
-    return rc == MS_OK ? ms_syscalls_restrict(role, out_listener, err) : rc;
+    return rc == MS_OK ? ms_syscalls_restrict(role, has_unix_peers, out_listener, err) : rc;
 }

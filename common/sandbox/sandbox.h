@@ -11,6 +11,8 @@
 #ifndef METASTORE_COMMON_SANDBOX_SANDBOX_H
 #define METASTORE_COMMON_SANDBOX_SANDBOX_H
 
+#include <stdbool.h>
+
 #include "common/err.h"
 #include "common/roles.h"
 
@@ -18,10 +20,10 @@
  * Confines the calling process for the rest of its life. The process must have only one thread, and
  * must have listed its files with ms_sandbox_allow().
  *
- * Sets *out_listener as ms_syscalls_restrict() does. A kernel without Landlock is not an error.
- * After MS_EIO the process is only partly confined, and must exit.
+ * has_unix_peers and *out_listener are those of ms_syscalls_restrict(). A kernel without Landlock
+ * is not an error. After MS_EIO the process is only partly confined, and must exit.
  */
-int ms_sandbox_enter(enum ms_role role, int *out_listener, struct ms_err *err);
+int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err);
 
 /*
  * Returns MS_EPERM if the caller has capabilities, and could not use the directory without them, as

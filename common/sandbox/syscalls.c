@@ -137,11 +137,6 @@ static const struct rule rules[] = {
      */
     {RAFTD, 0, "bind", {IS(2, sizeof(struct sockaddr_nl))}},
     {RAFTD, SKIP_CALL, "listen", {{0}}},
-    /*
-     * A Unix-domain socket would give access to the admin socket. getaddrinfo() tries to reach nscd
-     * and systemd-resolved through such a socket, and uses DNS if that fails.
-     */
-    {RAFTD, EACCES, "socket", {IS(0, AF_UNIX)}},
 
     /*
      * Older versions of Landlock do not restrict O_TRUNC, so that flag requires write access. No
@@ -196,12 +191,22 @@ static int add_rule(scmp_filter_ctx filter, const struct rule *rule)
     return number < 0 ? 0 : seccomp_rule_add_array(filter, action, number, count, rule->conditions);
 }
 
-static int add_rules(scmp_filter_ctx filter, enum ms_role role)
+static int add_rules(scmp_filter_ctx filter, enum ms_role role, bool has_unix_peers)
 {
     /* abort() and raise() send a signal to the calling process. */
     const struct rule signal_self = {.name = "tgkill", .conditions = {IS(0, (uint64_t)getpid())}};
+    /*
+     * A filter cannot read the path of a Unix-domain socket, so raftd can reach either all such
+     * sockets or none. getaddrinfo() tries to reach nscd and systemd-resolved through such a
+     * socket, and uses DNS if that fails.
+     */
+    const struct rule unix_socket = {
+        .error = has_unix_peers ? 0 : EACCES, .name = "socket", .conditions = {IS(0, AF_UNIX)}};
     int code = add_rule(filter, &signal_self);
 
+    if (code == 0 && role == MS_ROLE_RAFTD) {
+        code = add_rule(filter, &unix_socket);
+    }
     for (size_t i = 0; code == 0 && i < sizeof(groups) / sizeof(groups[0]); i++) {
         for (size_t k = 0; code == 0 && k < GROUP_CALLS_MAX; k++) {
             if ((groups[i].roles & (1U << role)) != 0 && groups[i].names[k] != NULL) {
@@ -221,7 +226,8 @@ static int add_rules(scmp_filter_ctx filter, enum ms_role role)
  * Compiles the filter into program->filter, which must have space for BPF_MAXINSNS instructions.
  * seccomp_load() is not used, because it creates no listener for the default action.
  */
-static int compile(enum ms_role role, struct sock_fprog *program, struct ms_err *err)
+static int compile(enum ms_role role, bool has_unix_peers, struct sock_fprog *program,
+                   struct ms_err *err)
 {
     const int fd = memfd_create("metastore-filter", MFD_CLOEXEC);
     scmp_filter_ctx filter;
@@ -235,7 +241,7 @@ static int compile(enum ms_role role, struct sock_fprog *program, struct ms_err 
     code = filter == NULL ? -ENOMEM
                           : seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_NOTIFY);
     if (code == 0) {
-        code = add_rules(filter, role);
+        code = add_rules(filter, role, has_unix_peers);
     }
     if (code == 0) {
         code = seccomp_export_bpf(filter, fd);
@@ -254,11 +260,12 @@ static int compile(enum ms_role role, struct sock_fprog *program, struct ms_err 
     return MS_OK;
 }
 
-int ms_syscalls_restrict(enum ms_role role, int *out_listener, struct ms_err *err)
+int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listener,
+                         struct ms_err *err)
 {
     struct sock_filter instructions[BPF_MAXINSNS];
     struct sock_fprog program = {.filter = instructions};
-    int rc = compile(role, &program, err);
+    int rc = compile(role, has_unix_peers, &program, err);
 
     if (rc != MS_OK) {
         return rc;

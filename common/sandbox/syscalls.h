@@ -9,6 +9,7 @@
 #ifndef METASTORE_COMMON_SANDBOX_SYSCALLS_H
 #define METASTORE_COMMON_SANDBOX_SYSCALLS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -20,13 +21,14 @@
 
 /*
  * Installs the filter of `role` in the calling thread, which must have set no_new_privs. Returns
- * MS_EIO on failure.
+ * MS_EIO on failure. raftd may connect to Unix-domain sockets only if has_unix_peers is true.
  *
  * The caller owns *out_listener. A blocked call waits until ms_syscalls_reject_next() is called on
  * the listener, or until the listener is closed. *out_listener is -1 if the kernel cannot provide a
  * listener, for example because the container runtime has one. Blocked calls then fail at once.
  */
-int ms_syscalls_restrict(enum ms_role role, int *out_listener, struct ms_err *err);
+int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listener,
+                         struct ms_err *err);
 
 /*
  * Makes the next blocked call on a listener fail, and sets *out_number to the number of the call,

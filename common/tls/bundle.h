@@ -32,6 +32,10 @@ struct ms_tls_settings {
     /* Comma-separated names, one of which a peer's certificate must have. Empty allows all. */
     char allowed_names[MS_CONFIG_LIST_BYTES];
     uint32_t min_version; /* enum ms_tls_version */
+    /* Nonzero if the other side may omit its certificate although a CA file is configured. */
+    uint32_t allows_no_certificate;
+    /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */
+    uint32_t allows_any_certificate;
 };
 
 /* A mapped bundle. All pointers are valid until ms_tls_bundle_unmap(). */

@@ -215,9 +215,11 @@ const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(context);
     const STACK_OF(X509) *chain = SSL_get0_verified_chain(connection);
+    const int mode = SSL_CTX_get_verify_mode(context);
     bool is_anchored = false;
 
-    if (SSL_CTX_get_verify_mode(context) == SSL_VERIFY_NONE) {
+    if (mode == SSL_VERIFY_NONE || ((mode & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) == 0 &&
+                                    SSL_get0_peer_certificate(connection) == NULL)) {
         return NULL;
     }
     for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -229,17 +231,18 @@ const char *ms_tls_recheck_peer(SSL_CTX *context, const SSL *connection)
     return is_anchored ? NULL : "no certificate from a trusted CA";
 }
 
-static int require_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle *bundle,
-                                    struct ms_err *err)
+static int verify_peer_certificate(SSL_CTX *context, const struct ms_tls_bundle *bundle,
+                                   struct ms_err *err)
 {
+    const int if_missing =
+        bundle->settings->allows_no_certificate != 0 ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
     int rc = use_certificates(context, bundle, MS_TLS_CA, add_ca, err);
 
     if (rc == MS_OK && bundle->files[MS_TLS_CRL].len_bytes > 0) {
         rc = use_crls(context, bundle, err);
     }
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
-                       verify_not_revoked);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | if_missing, verify_not_revoked);
     /*
      * Disable session resumption. ms_tls_recheck_peer() needs the other side's certificate chain,
      * and a resumed session does not have that chain.
@@ -337,7 +340,7 @@ static int configure(SSL_CTX *context, const struct ms_tls_bundle *bundle,
         rc = use_key(context, bundle, err);
     }
     if (rc == MS_OK && verify == MS_TLS_VERIFY_PEER && bundle->files[MS_TLS_CA].len_bytes > 0) {
-        rc = require_peer_certificate(context, bundle, err);
+        rc = verify_peer_certificate(context, bundle, err);
     }
     return rc;
 }

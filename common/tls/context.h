@@ -12,7 +12,7 @@
 #include "common/tls/bundle.h"
 
 enum ms_tls_verify {
-    /* If the bundle has a CA file, the other side must present a certificate from those CAs. */
+    /* If the bundle has a CA file, the other side's certificate must come from those CAs. */
     MS_TLS_VERIFY_PEER,
     MS_TLS_VERIFY_NONE, /* The bundle's CA file and revocation lists are ignored. */
 };

@@ -1,5 +1,5 @@
 /*
- * Opens a TCP connection to a member's peer URL.
+ * Opens a connection to a member's peer URL, over TCP or a Unix-domain socket.
  *
  * Host names are resolved for every connection attempt, so a member stays reachable when its IP
  * address changes.
@@ -21,23 +21,24 @@
 /* A parsed peer URL. */
 struct peer_target {
     struct ms_peer_url url;
-    bool is_literal; /* True if the host is an IP address, so no DNS lookup is needed. */
+    bool is_literal; /* True for an IP address or a socket file, which need no DNS lookup. */
     struct sockaddr_storage address;
 };
 
 /* Parses a peer URL. Returns MS_EINVAL if it is malformed. */
 int peer_target_parse(const char *url, struct peer_target *out);
 
-/* Returns true for IPv4, IPv6 and IPv4-mapped loopback addresses. */
+/* Returns true for IPv4, IPv6 and IPv4-mapped loopback addresses, and Unix-domain sockets. */
 bool peer_address_is_loopback(const struct sockaddr *address);
-/* Formats an address as "ADDRESS:PORT", or as "?" if it is neither IPv4 nor IPv6. */
+/* Formats an address as "ADDRESS:PORT" or "unix", or as "?" if it has another family. */
 void peer_address_text(const struct sockaddr *address, char text[PEER_ADDRESS_TEXT_BYTES]);
 
 /* State of one connection attempt. */
 struct peer_dial {
     uv_getaddrinfo_t lookup;
     uv_connect_t connect;
-    uv_tcp_t *tcp; /* The socket to connect. Borrowed; must be initialized and unconnected. */
+    uv_write_t ready; /* Replaces `connect` for a Unix-domain socket. */
+    uv_tcp_t *tcp;    /* The socket to connect. Borrowed; must be initialized and unconnected. */
     bool loopback_only;
     unsigned attempt; /* Attempt number, used to rotate through the addresses of a host name. */
     /* True during the DNS lookup. The struct must stay allocated until the lookup completes. */
@@ -53,6 +54,7 @@ struct peer_dial {
      *   MS_EPEER         The host is unreachable or does not respond.
      *   MS_ENOENT        The host name does not resolve.
      *   MS_EPERM         loopback_only is set and the address is not a loopback address.
+     *   MS_EUSAGE        The sandbox does not allow Unix-domain sockets.
      *   MS_EAGAIN        The lookup was canceled. The struct may now be freed.
      */
     void (*done)(struct peer_dial *dial, int status);

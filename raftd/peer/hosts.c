@@ -92,7 +92,8 @@ void peer_hosts_check(const struct peer_connection *connection,
 
     /* On a connection that this node dialed, the TLS handshake has already checked the host. */
     if (tls == NULL || connection->dialed || connection->state != PEER_CONNECTION_HANDSHAKING ||
-        !peer_tls_has_certificate(tls) || was_introduced(connection)) {
+        !peer_tls_has_certificate(tls) || !peer_tls_is_authenticated(tls) ||
+        was_introduced(connection)) {
         return;
     }
     if (member == NULL && !peer_tls_has_allowed_name(tls)) {

@@ -42,6 +42,7 @@ struct peer_tls {
     struct ms_cluster_keys keys;
     uint8_t key_ids[MS_CLUSTER_KEYS_MAX][KEY_ID_BYTES];
     char allowed_names[MS_CONFIG_LIST_BYTES];
+    bool allows_any_certificate; /* True with --peer-auto-tls. */
 };
 
 struct peer_tls_session {
@@ -163,6 +164,9 @@ static int verify_certificate(X509_STORE_CTX *check, void *unused)
     X509 *certificate = X509_STORE_CTX_get0_cert(check);
 
     (void)unused;
+    if (session->tls->allows_any_certificate) {
+        return 1;
+    }
     if (!has_own_certificate(session->tls)) {
         set_error(session, "the peer did not accept the cluster key, and this node has no ",
                   "--peer-tls-cert");
@@ -372,6 +376,7 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
         SSL_CTX_free(tls->context); /* Each session holds its own reference. */
         tls->context = context;
         tls->keys = keys;
+        tls->allows_any_certificate = bundle.settings->allows_any_certificate != 0;
         memcpy(tls->allowed_names, bundle.settings->allowed_names, sizeof(tls->allowed_names));
         for (size_t i = 0; i < keys.count; i++) {
             /* This call fails only for an invalid length. */
@@ -386,7 +391,8 @@ int peer_tls_load(struct peer_tls *tls, int bundle_fd, struct ms_err *err)
 
 bool peer_tls_own_certificate_lacks(const struct peer_tls *tls, const char *host)
 {
-    return has_own_certificate(tls) && !is_valid_for(SSL_CTX_get0_certificate(tls->context), host);
+    return has_own_certificate(tls) && !tls->allows_any_certificate &&
+           !is_valid_for(SSL_CTX_get0_certificate(tls->context), host);
 }
 
 /* ---- sessions ---- */
@@ -543,6 +549,11 @@ bool peer_tls_has_certificate(const struct peer_tls_session *session)
     return SSL_session_reused(session->ssl) == 0;
 }
 
+bool peer_tls_is_authenticated(const struct peer_tls_session *session)
+{
+    return !session->tls->allows_any_certificate;
+}
+
 bool peer_tls_is_valid_for(const struct peer_tls_session *session, const char *host)
 {
     return is_valid_for(SSL_get0_peer_certificate(session->ssl), host);
@@ -563,6 +574,9 @@ bool peer_tls_recheck(struct peer_tls_session *session)
         }
         set_error(session, "the connection's cluster key was removed from the key file", "");
         return false;
+    }
+    if (session->tls->allows_any_certificate) {
+        return true;
     }
     reason = ms_tls_recheck_peer(session->tls->context, session->ssl);
     if (reason != NULL) {

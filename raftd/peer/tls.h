@@ -105,6 +105,9 @@ const char *peer_tls_error(const struct peer_tls_session *session);
 /* Returns true if the peer authenticated with a certificate, and false if with a cluster key. */
 bool peer_tls_has_certificate(const struct peer_tls_session *session);
 
+/* Returns false if this node accepts any certificate, as it does with --peer-auto-tls. */
+bool peer_tls_is_authenticated(const struct peer_tls_session *session);
+
 /* Returns true if the peer's certificate is valid for `host`, a host name or an IP address. */
 bool peer_tls_is_valid_for(const struct peer_tls_session *session, const char *host);
 

@@ -20,8 +20,9 @@
  * members know that the node has lost its log and its votes. The "used" line is added later, once
  * the node has applied entries. The id is 0 while a node has not found its id yet.
  *
- * members_file.h and supervisor/force_new_cluster.h describe further files of the supervisor.
- * Everything else in the directory belongs to storaged. This module never deletes files.
+ * members_file.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe further
+ * files of the supervisor. Everything else in the directory belongs to storaged. This module never
+ * deletes files.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 #define METASTORE_SUPERVISOR_DATADIR_DATADIR_H

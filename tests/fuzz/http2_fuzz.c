@@ -146,7 +146,7 @@ static void start(void)
     require(getsockname(fd, (struct sockaddr *)&address, &address_bytes) == 0);
     require(listen(fd, 16) == 0);
     require(http_create(&options, &server, &err) == MS_OK);
-    require(http_listen(server, fd) == MS_OK);
+    require(http_listen(server, fd, MS_LISTENER_PLAIN) == MS_OK);
 }
 
 /*

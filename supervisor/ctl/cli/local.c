@@ -1,7 +1,6 @@
 #include "supervisor/ctl/cli/local.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/config/config.h"
+#include "common/config/listen_urls.h"
 
 #define DEFAULT_SOCKET "./data/1/admin.sock"
 
@@ -56,15 +56,23 @@ const char *local_socket(const struct arguments *arguments, char buffer[static L
     return usual;
 }
 
-/*
- * Maps a wildcard listen address to the loopback address. Other addresses are returned unchanged.
- */
-static const char *connect_address(const char *listen)
+/* Appends the node's client listen URLs to dst, with loopback in place of a wildcard address. */
+static void append_listen_urls(const struct ms_config *config,
+                               char dst[static LOCAL_ENDPOINTS_BYTES])
 {
-    if (strcmp(listen, "0.0.0.0") == 0) {
-        return "127.0.0.1";
+    char list[MS_CONFIG_LIST_BYTES];
+    struct ms_peer_url url;
+
+    ms_listen_urls_for_clients(config, list);
+    for (const char *rest = list; ms_listen_urls_next(&rest, &url);) {
+        char text[MS_PEER_URL_BYTES];
+
+        memcpy(text, url.text, sizeof(text));
+        if (ms_listen_url_is_wildcard(&url)) {
+            ms_listen_url_with_host(&url, url.host[0] == ':' ? "::1" : "127.0.0.1", text);
+        }
+        ms_listen_urls_append(dst, LOCAL_ENDPOINTS_BYTES, text);
     }
-    return strcmp(listen, "::") == 0 ? "::1" : listen;
 }
 
 int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
@@ -77,15 +85,10 @@ int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
     if (ms_config_load(default_is_service() ? 2 : 1, argv, NULL, &config, &action, &why) != MS_OK) {
         return ms_err_set(err, MS_EIO, 0, "%s; specify a node with --endpoints", why.text);
     }
-    if (config.advertise[0] != '\0') {
-        (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);
-    } else {
-        const char *host = connect_address(config.listen);
-        const bool needs_brackets = host[0] != '[' && strchr(host, ':') != NULL;
-
-        (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES,
-                       needs_brackets ? "%s://[%s]:%" PRIu64 : "%s://%s:%" PRIu64,
-                       config.tls_cert[0] != '\0' ? "https" : "http", host, config.port);
+    (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);
+    /* Behind NAT, the advertised URLs may be unreachable from the node's own machine. */
+    if (dst[0] == '\0' || config.listen_client_urls[0] != '\0') {
+        append_listen_urls(&config, dst);
     }
     return MS_OK;
 }

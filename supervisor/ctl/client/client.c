@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/listen_urls.h"
 #include "common/config/options.h"
 #include "supervisor/ctl/client/message.h"
 
@@ -80,6 +81,20 @@ static bool has_port(const char *host, size_t host_bytes)
     return memchr(host, ':', host_bytes) != NULL && host[host_bytes - 1] != ']';
 }
 
+/* Adds the unix:// or unixs:// endpoint at text, which ends at a comma or with the string. */
+static int add_socket_endpoint(struct client *client, const char *text, struct ms_err *err)
+{
+    struct ms_peer_url url;
+
+    if (ms_peer_url_parse(text, strcspn(text, ","), &url) != MS_OK) {
+        return ms_err_set(err, MS_EUSAGE, 0, "invalid endpoint \"%.*s\": expected unix://PATH",
+                          (int)strcspn(text, ","), text);
+    }
+    (void)snprintf(client->endpoints[client->endpoint_count++], MS_CLIENT_URLS_BYTES, "%s",
+                   url.text);
+    return MS_OK;
+}
+
 /* Parses and adds the endpoint at text, which ends at a comma or at the end of the string. */
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
@@ -96,6 +111,9 @@ static int add_endpoint(struct client *client, const char *text, struct ms_err *
     if (client->endpoint_count == MS_STATUS_MEMBERS_MAX) {
         return ms_err_set(err, MS_EUSAGE, 0, "too many endpoints (maximum %d)",
                           MS_STATUS_MEMBERS_MAX);
+    }
+    if (ms_url_is_unix(text)) {
+        return add_socket_endpoint(client, text, err);
     }
     if (host_bytes == 0 || (*end != ',' && *end != '\0') ||
         snprintf(client->endpoints[client->endpoint_count], MS_CLIENT_URLS_BYTES, "%s://%.*s%s",
@@ -138,6 +156,11 @@ static int begin(const struct client *client, struct http_client *http, const st
                  struct ms_err *err)
 {
     char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
+    const char *endpoint = client->endpoints[client->current];
+    struct ms_peer_url socket;
+    const bool is_socket =
+        ms_url_is_unix(endpoint) && ms_peer_url_parse(endpoint, strlen(endpoint), &socket) == MS_OK;
+    char base[MS_PEER_URL_BYTES];
     char timeout[48] = "Grpc-Timeout:";
     const char *const headers[] = {
         "Content-Type: application/json",
@@ -148,8 +171,11 @@ static int begin(const struct client *client, struct http_client *http, const st
         client->authorization,
         NULL,
     };
-    const struct http_client_request request = {
-        .url = url, .headers = headers, .body = call->body, .is_stream = call->is_stream};
+    const struct http_client_request request = {.url = url,
+                                                .socket_path = is_socket ? socket.path : NULL,
+                                                .headers = headers,
+                                                .body = call->body,
+                                                .is_stream = call->is_stream};
 
     if (strcmp(call->path, "kv/range") == 0) {
         /*
@@ -159,7 +185,11 @@ static int begin(const struct client *client, struct http_client *http, const st
         (void)snprintf(timeout, sizeof(timeout), "Grpc-Timeout: %lluS",
                        (unsigned long long)client->options.timeout_ms / 1000 + 2);
     }
-    (void)snprintf(url, sizeof(url), "%s/v3/%s", client->endpoints[client->current], call->path);
+    if (is_socket) {
+        socket.port = 1; /* libcurl ignores the port, but rejects port 0. */
+        ms_listen_url_with_host(&socket, socket.host, base);
+    }
+    (void)snprintf(url, sizeof(url), "%s/v3/%s", is_socket ? base : endpoint, call->path);
     return http_client_begin(http, &request, err);
 }
 

@@ -137,7 +137,8 @@ int http_client_begin(struct http_client *http, const struct http_client_request
         }
         http->headers = longer;
     }
-    if (!SET(http, URL, request->url) || !SET(http, HTTPHEADER, http->headers) ||
+    if (!SET(http, URL, request->url) || !SET(http, UNIX_SOCKET_PATH, request->socket_path) ||
+        !SET(http, HTTPHEADER, http->headers) ||
         !SET(http, POSTFIELDSIZE, (long)bytes_of(request->body).len_bytes) ||
         !SET(http, COPYPOSTFIELDS, request->body) ||
         http->curl.multi_add_handle(http->multi, http->easy) != CURLM_OK) {

@@ -26,6 +26,7 @@ struct http_client_tls {
 /* An HTTP request. http_client_begin() copies all fields of this struct. */
 struct http_client_request {
     const char *url;
+    const char *socket_path; /* A Unix-domain socket to use instead of the URL's host, or NULL. */
     const char *const *headers; /* NULL-terminated. */
     const char *body;
     bool is_stream; /* If true, the response is returned line by line. */

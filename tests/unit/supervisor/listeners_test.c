@@ -26,19 +26,19 @@ Test(listeners, binding_a_used_port_fails)
 {
     struct listen_address address = {.host = "127.0.0.1"};
     struct ms_err err = {0};
-    struct listener_set first;
+    struct listener_set first = {0};
     struct listener_set second = {0};
 
-    cr_assert_eq(listeners_bind(&address, &first, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(listener_set_bind(&first, &address, &err), MS_OK, "%s", err.text);
     cr_assert_eq(first.count, 1);
     cr_assert(fcntl(first.fds[0], F_GETFL) & O_NONBLOCK);
     cr_assert(fcntl(first.fds[0], F_GETFD) & FD_CLOEXEC);
     address.port = port_of(first.fds[0]);
-    cr_assert_eq(listeners_bind(&address, &second, &err), MS_EBUSY);
+    cr_assert_eq(listener_set_bind(&second, &address, &err), MS_EBUSY);
     cr_assert_not_null(strstr(err.text, "127.0.0.1"), "%s", err.text);
     cr_assert_eq(second.count, 0);
     listener_set_close(&first);
-    cr_assert_eq(listeners_bind(&address, &second, &err), MS_OK, "free again: %s", err.text);
+    cr_assert_eq(listener_set_bind(&second, &address, &err), MS_OK, "free again: %s", err.text);
     listener_set_close(&second);
 }
 
@@ -47,10 +47,10 @@ Test(listeners, ipv6_wildcard_accepts_ipv4)
     struct listen_address address = {.host = "::"};
     struct sockaddr_in target = {.sin_family = AF_INET};
     struct ms_err err = {0};
-    struct listener_set listener;
+    struct listener_set listener = {0};
     int client;
 
-    if (listeners_bind(&address, &listener, &err) != MS_OK) {
+    if (listener_set_bind(&listener, &address, &err) != MS_OK) {
         cr_skip("no IPv6 here: %s", err.text);
     }
     target.sin_port = htons(port_of(listener.fds[0]));
@@ -65,9 +65,9 @@ Test(listeners, binding_a_non_local_address_fails)
 {
     struct listen_address address = {.host = "192.0.2.1"};
     struct ms_err err = {0};
-    struct listener_set none;
+    struct listener_set none = {0};
 
-    cr_assert_eq(listeners_bind(&address, &none, &err), MS_ENOENT);
+    cr_assert_eq(listener_set_bind(&none, &address, &err), MS_ENOENT);
     cr_assert_not_null(strstr(err.text, "192.0.2.1"), "%s", err.text);
 }
 
@@ -84,9 +84,9 @@ Test(listeners, peer_socket_binds_to_own_url)
     struct ms_err err = {0};
     uint16_t port;
     char cluster[128];
-    struct listener_set other;
+    struct listener_set other = {0};
 
-    cr_assert_eq(listeners_bind(&any, &other, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(listener_set_bind(&other, &any, &err), MS_OK, "%s", err.text);
     port = port_of(other.fds[0]);
     listener_set_close(&other);
     (void)snprintf(cluster, sizeof(cluster), "http://127.0.0.1:1,http://127.0.0.1:%u", port);
@@ -113,9 +113,9 @@ Test(listeners, single_node_starts_without_peer_port)
     struct listeners listeners;
     struct ms_err err = {0};
     char cluster[128];
-    struct listener_set other;
+    struct listener_set other = {0};
 
-    cr_assert_eq(listeners_bind(&any, &other, &err), MS_OK, "%s", err.text);
+    cr_assert_eq(listener_set_bind(&other, &any, &err), MS_OK, "%s", err.text);
     (void)snprintf(cluster, sizeof(cluster), "http://127.0.0.1:%u", port_of(other.fds[0]));
     set_cluster(&config, cluster);
     cr_assert_eq(listeners_open(&config, &listeners, &err), MS_OK, "%s", err.text);
@@ -136,11 +136,12 @@ static bool is_exposed(uint32_t ipv4)
 {
     /* The socket is bound, but never listens. */
     const struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(ipv4)};
-    struct listener_set set = {.count = 1, .fds = {socket(AF_INET, SOCK_STREAM, 0)}};
+    struct listener_set set = {
+        .count = 1, .security = {MS_LISTENER_PLAIN}, .fds = {socket(AF_INET, SOCK_STREAM, 0)}};
     bool result;
 
     cr_assert_eq(bind(set.fds[0], (const struct sockaddr *)&address, sizeof(address)), 0);
-    result = listener_set_is_exposed(&set);
+    result = listener_set_is_exposed(&set, MS_LISTENER_PLAIN);
     listener_set_close(&set);
     return result;
 }

@@ -38,7 +38,7 @@ static inline void http2_server_start(const struct http_options *options)
 
     (void)signal(SIGPIPE, SIG_IGN);
     cr_assert_eq(http_create(options, &server, &err), MS_OK, "%s", err.text);
-    cr_assert_eq(http_listen(server, fixture_listener(&fixture.port)), MS_OK);
+    cr_assert_eq(http_listen(server, fixture_listener(&fixture.port), MS_LISTENER_PLAIN), MS_OK);
 }
 
 /* Runs one iteration of the server's event loop, waiting at most 1 ms. */

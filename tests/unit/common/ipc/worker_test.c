@@ -58,11 +58,11 @@ static void on_link(void *ctx, struct ms_link *link)
     seen->links++;
 }
 
-static void on_listener(void *ctx, enum ms_listener_kind kind, int fd)
+static void on_listener(void *ctx, const struct ms_control_listener *listener, int fd)
 {
     struct seen *seen = ctx;
 
-    expect(kind == MS_LISTENER_PEER);
+    expect(listener->kind == MS_LISTENER_PEER);
     expect(close(fd) == 0);
     seen->listeners++;
 }

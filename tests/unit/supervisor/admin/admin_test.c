@@ -438,7 +438,8 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         "\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
         "\"state\":\"running\",\"restarts\":0,\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,"
         "\"state\":\"waiting\",\"restarts\":3,\"uptime_ms\":0}],\"members\":[{\"id\":1,"
-        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"\"}]}\n\n");
+        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"\"}],"
+        "\"listeners\":{\"clients\":[],\"peers\":[],\"metrics\":[]}}\n\n");
     cr_assert_str_eq(run("--json workers"),
                      "[{\"name\":\"raftd\",\"pid\":4242,\"state\":\"running\",\"restarts\":0,"
                      "\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,\"state\":\"waiting\","
