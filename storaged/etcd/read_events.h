@@ -9,7 +9,7 @@
 struct etcd_read_events {
     /* Reports something in etcd's data that is not converted or could not be verified. */
     void (*warning)(void *ctx, const char *text);
-    /* Reports progress. It is called for every item, and so must be cheap. */
+    /* Reports progress. It is called very often, and so must be cheap. */
     void (*progress)(void *ctx, const char *phase, uint64_t done_bytes, uint64_t total_bytes);
     void *ctx;
 };

@@ -28,6 +28,9 @@
  */
 #define HISTORY_BINS 1024
 
+/* Progress is reported once for this many changes, because each report reads the clock. */
+#define PROGRESS_STEPS 64
+
 /* One change to a key, without its value. */
 struct version {
     /* position among etcd's changes; big-endian, so that the sorter orders a key's versions by it
@@ -55,6 +58,7 @@ struct etcd_keys {
     uint64_t orphans;           /* number of live keys whose lease does not exist */
     uint64_t repeated_at;       /* last revision that changes a key twice, or 0 */
     struct history_size_bucket bins[HISTORY_BINS];
+    uint64_t steps; /* number of calls of show_progress() */
 
     /* The state of the current scan. */
     uint64_t done;       /* number of changes or versions seen */
@@ -80,10 +84,12 @@ static void begin_scan(struct etcd_keys *keys)
     keys->key_bytes = 0;
 }
 
-static void show_progress(const struct etcd_keys *keys, const char *phase, uint64_t done_bytes,
+static void show_progress(struct etcd_keys *keys, const char *phase, uint64_t done_bytes,
                           uint64_t total_bytes)
 {
-    keys->options.events->progress(keys->options.events->ctx, phase, done_bytes, total_bytes);
+    if (keys->steps++ % PROGRESS_STEPS == 0) {
+        keys->options.events->progress(keys->options.events->ctx, phase, done_bytes, total_bytes);
+    }
 }
 
 /* ---- leases ---- */

@@ -330,6 +330,7 @@ static int write_snapshot(struct reader *reader, struct ms_err *err)
     int rc = snapshot_writer_create(reader->options->output, &writer, err);
 
     if (rc == MS_OK) {
+        snapshot_writer_disable_compression(writer);
         rc = snapshot_writer_begin(writer, &reader->info, ENGINE_NAME, err);
     }
     if (rc == MS_OK) {
@@ -338,6 +339,7 @@ static int write_snapshot(struct reader *reader, struct ms_err *err)
     }
     if (rc == MS_OK) {
         rc = snapshot_writer_finish(writer, &content_bytes, err);
+        reader->summary.digest = snapshot_writer_digest(writer);
     }
     snapshot_writer_destroy(writer);
     return rc;

@@ -16,15 +16,18 @@
 #include "storaged/etcd/read_events.h"
 #include "storaged/snapshot/writer.h"
 
-/* The usual value of etcd_read_options.sort_bytes. */
-#define ETCD_READ_SORT_BYTES ((size_t)32 << 20)
+/*
+ * The usual value of etcd_read_options.sort_bytes. A larger value is slower, because the items that
+ * are being sorted no longer fit in the CPU's cache.
+ */
+#define ETCD_READ_SORT_BYTES ((size_t)8 << 20)
 
 struct etcd_read_options {
     /* a snapshot, a member's data directory, its directory `member`, or its file member/snap/db */
     const char *path;
     const char *scratch_dir; /* directory for unnamed temporary files */
     size_t sort_bytes;       /* memory limit of each of the two sorters (sorter.h) */
-    /* receives the converted snapshot; if NULL, the source is only checked */
+    /* receives the converted snapshot, uncompressed; if NULL, the source is only checked */
     const struct snapshot_output *output;
     struct etcd_read_events events;
 };
@@ -32,6 +35,7 @@ struct etcd_read_options {
 struct etcd_summary {
     struct ms_store_meta meta;
     uint64_t cluster_id; /* etcd's cluster ID, or 0 if there is no WAL to read it from */
+    uint64_t digest;     /* digest of the converted snapshot, or 0 if there is no output */
     size_t leases;
     size_t users;
     size_t roles;

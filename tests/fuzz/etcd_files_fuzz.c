@@ -95,7 +95,7 @@ static int begin_load(void *ctx, const struct snapshot_summary *summary, struct 
     return MS_OK;
 }
 
-static void verify_output(void)
+static void verify_output(uint64_t digest)
 {
     static struct snapshot_summary summary;
     struct snapshot_source source = {.fd = output_fd};
@@ -106,7 +106,7 @@ static void verify_output(void)
 
     ms_auth_init(&auth);
     require(lseek(output_fd, 0, SEEK_SET) == 0);
-    require(snapshot_verify(&options, &summary, &err) == MS_OK);
+    require(snapshot_verify(&options, &summary, &err) == MS_OK && summary.digest == digest);
     require(ms_auth_load_finish(&auth) == MS_OK);
     ms_auth_fini(&auth);
 }
@@ -148,7 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     fix_checksum(data, size, 0);
     fix_checksum(data, size, BOLT_PAGE_BYTES);
     if (etcd_reader_run(&options, &summary, &err) == MS_OK) {
-        verify_output();
+        verify_output(summary.digest);
     }
     return 0;
 }

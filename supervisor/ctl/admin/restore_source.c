@@ -111,14 +111,10 @@ static int open_source(const struct restore_source_env *env, const char *name, s
     if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     }
-    if (rc == MS_OK) {
-        const uint64_t etcd_cluster_id = out->info.cluster_id;
-
+    /* The conversion of etcd's data has already verified and described its result. */
+    if (rc == MS_OK && !out->is_etcd) {
         request->work = MS_OFFLINE_CHECK_FILE;
         rc = env->run(env->ctx, request, out->fd, &out->info, err);
-        if (out->is_etcd) {
-            out->info.cluster_id = etcd_cluster_id; /* The converted backup has no membership. */
-        }
     }
     free(request);
     if (rc != MS_OK) {
