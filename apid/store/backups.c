@@ -104,6 +104,8 @@ static enum store_status status_of(int32_t status)
     switch (status) {
     case MS_EFULL:
         return STORE_BUSY;
+    case MS_ENOSPC:
+        return STORE_LOG_FULL;
     case MS_ENOENT:
         return STORE_CLOSED;
     default:

@@ -733,12 +733,12 @@ struct ms_store_result {
 };
 
 /*
- * BACKUP_READ: requests the next chunk of a backup for a client. The backup consists of a snapshot
- * followed by zero padding (storaged/snapshot/sha256_trailer.h). The snapshot is at least as new as
- * the state at the time of the first BACKUP_READ.
+ * BACKUP_READ: requests the next chunk of a backup for a client. The backup is a snapshot in etcd's
+ * format, without the SHA-256 (storaged/etcd/schema.h). The snapshot is at least as new as the
+ * state at the time of the first BACKUP_READ.
  *
- * Each request is followed by one BACKUP_CHUNK response. The first response is delayed until the
- * snapshot exists. The chunk that ends at offset size_bytes is the last.
+ * Each request is followed by one BACKUP_CHUNK response, which is delayed until the chunk exists.
+ * The chunks must be read in order. The chunk that ends at offset size_bytes is the last.
  */
 struct ms_backup_read {
     /* backup id, shared by all chunks of the backup; unique within one run of the apid process */
@@ -752,7 +752,7 @@ struct ms_backup_chunk {
     uint64_t size_bytes; /* total size of the backup */
     /*
      * Any status other than MS_OK ends the backup: MS_EFULL (too many concurrent backups),
-     * MS_ENOENT (unknown backup id), MS_EUNAVAILABLE (a snapshot cannot be created) or MS_EIO.
+     * MS_ENOENT (unknown backup id), MS_ENOSPC (low disk space) or MS_EUNAVAILABLE (other causes).
      */
     int32_t status;
     uint32_t pad;

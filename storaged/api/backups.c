@@ -1,14 +1,12 @@
 #include "storaged/api/backups.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "common/file.h"
-#include "storaged/snapshot/sha256_trailer.h"
-
-/* Size of the read-ahead hint given to the kernel. */
-#define READ_AHEAD_BYTES (1 << 20)
+#include "common/log.h"
 
 bool api_backups_accepts(enum ms_ipc_type type)
 {
@@ -40,16 +38,48 @@ static struct api_backup *find_by_snapshot_request(struct api_backups *backups,
     return NULL;
 }
 
+static struct api_backup *find_free(struct api_backups *backups)
+{
+    for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
+        if (!backups->list[i].is_active && backups->list[i].snapshot_request_id == 0) {
+            return &backups->list[i];
+        }
+    }
+    return NULL;
+}
+
+static void release_snapshot(struct api_backup *backup)
+{
+    if (backup->is_streaming) {
+        export_stream_cancel(backup->stream);
+    }
+    ms_file_close(backup->fd);
+    backup->fd = -1;
+    backup->is_streaming = false;
+}
+
 /*
  * Ends a backup. A pending snapshot request cannot be canceled, so the backup's array slot stays
  * occupied until that request completes.
  */
 static void end_backup(struct api_backup *backup)
 {
+    release_snapshot(backup);
     backup->is_active = false;
-    if (backup->fd >= 0 || backup->status != MS_OK) {
-        ms_file_close(backup->fd);
-        backup->snapshot_request_id = 0;
+}
+
+static void fail_backup(struct api_backup *backup, const struct ms_err *err)
+{
+    ms_log_err(MS_LOG_WARN, "cannot create the snapshot that a client requested", err);
+    backup->status = err->status == MS_ENOSPC ? MS_ENOSPC : MS_EUNAVAILABLE;
+    release_snapshot(backup);
+}
+
+void api_backups_fini(struct api_backups *backups)
+{
+    for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
+        export_stream_destroy(backups->list[i].stream);
+        backups->list[i].stream = NULL;
     }
 }
 
@@ -69,7 +99,7 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
 static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance,
                                        uint64_t request)
 {
-    struct api_backup *backup = find_by_snapshot_request(backups, 0);
+    struct api_backup *backup = find_free(backups);
 
     if (backup != NULL) {
         *backup = (struct api_backup){.snapshot_request_id =
@@ -77,7 +107,8 @@ static struct api_backup *start_backup(struct api_backups *backups, uint32_t ins
                                       .instance = instance,
                                       .is_active = true,
                                       .request = request,
-                                      .fd = -1};
+                                      .fd = -1,
+                                      .stream = backup->stream};
         backups->request_snapshot(backups->ctx, backup->snapshot_request_id);
     }
     return backup;
@@ -85,53 +116,110 @@ static struct api_backup *start_backup(struct api_backups *backups, uint32_t ins
 
 /* ---- snapshot outcomes ---- */
 
+static int create_stream(const struct api_backups *backups, struct export_stream **out,
+                         struct ms_err *err)
+{
+    struct export_stream *stream = NULL;
+    int fds[EXPORT_STREAM_FDS];
+    int rc = export_stream_create(&stream, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    export_stream_fds(stream, fds);
+    for (size_t i = 0; i < EXPORT_STREAM_FDS && rc == MS_OK; i++) {
+        rc = backups->watch(backups->ctx, fds[i], err);
+    }
+    if (rc != MS_OK) {
+        export_stream_destroy(stream);
+        return rc;
+    }
+    *out = stream;
+    return MS_OK;
+}
+
+/* Starts converting the backup's snapshot, if the snapshot exists and the slot's thread is idle. */
+static void start_stream(struct api_backup *backup)
+{
+    if (backup->fd >= 0 && !export_stream_is_busy(backup->stream)) {
+        export_stream_take_file(backup->stream, backup->fd);
+        backup->fd = -1;
+        backup->is_streaming = true;
+    }
+}
+
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd)
 {
     struct api_backup *backup = find_by_snapshot_request(backups, taken->request);
+    struct ms_err err = {.status = MS_OK};
 
     if (backup == NULL) {
         return;
     }
-    backup->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-    backup->status = backup->fd >= 0 ? MS_OK : MS_EIO;
-    backup->file_bytes = taken->size_bytes;
+    backup->snapshot_request_id = 0;
     if (!backup->is_active) {
-        end_backup(backup);
+        return;
     }
+    if (backup->stream == NULL && create_stream(backups, &backup->stream, &err) != MS_OK) {
+        fail_backup(backup, &err);
+        return;
+    }
+    backup->snapshot_index = taken->index;
+    backup->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (backup->fd < 0) {
+        (void)ms_err_set(&err, MS_EIO, errno, "cannot duplicate the snapshot's descriptor");
+        fail_backup(backup, &err);
+    }
+    start_stream(backup);
 }
 
-void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id)
+void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id,
+                        const struct ms_err *err)
 {
     struct api_backup *backup = find_by_snapshot_request(backups, snapshot_request_id);
 
     if (backup != NULL) {
-        backup->status = MS_EUNAVAILABLE;
-        if (!backup->is_active) {
-            end_backup(backup);
+        backup->snapshot_request_id = 0;
+        fail_backup(backup, err);
+    }
+}
+
+void api_backups_collect(struct api_backups *backups)
+{
+    for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
+        struct api_backup *backup = &backups->list[i];
+        struct ms_err err = {.status = MS_OK};
+
+        if (backup->stream == NULL) {
+            continue;
+        }
+        if (export_stream_collect(backup->stream, &err) != MS_OK && backup->is_streaming) {
+            fail_backup(backup, &err);
+        }
+        start_stream(backup);
+    }
+}
+
+void api_backups_check_space(struct api_backups *backups, bool is_short, raft_index oldest_index)
+{
+    for (size_t i = 0; i < API_BACKUPS_MAX; i++) {
+        struct api_backup *backup = &backups->list[i];
+        struct ms_err err;
+
+        if (!is_short) {
+            backup->had_space = true;
+        } else if (backup->is_streaming && backup->had_space &&
+                   backup->snapshot_index < oldest_index) {
+            (void)ms_err_set(&err, MS_ENOSPC, 0,
+                             "disk space ran out during the download, and writes need the space of "
+                             "its snapshot file; free some space or use another member");
+            fail_backup(backup, &err);
         }
     }
 }
 
 /* ---- chunks ---- */
-
-/* Reads len_bytes at the backup's offset into dst, padding with zeros past the end of the file. */
-static int read_chunk(const struct api_backup *backup, uint8_t *dst, size_t len_bytes)
-{
-    const uint64_t rest =
-        backup->offset < backup->file_bytes ? backup->file_bytes - backup->offset : 0;
-    const size_t stored_bytes = len_bytes < rest ? len_bytes : rest;
-
-    if (stored_bytes > 0 && ms_file_read_at(backup->fd, dst, stored_bytes, (off_t)backup->offset) !=
-                                (ssize_t)stored_bytes) {
-        return MS_EIO;
-    }
-    memset(dst + stored_bytes, 0, len_bytes - stored_bytes);
-    (void)posix_fadvise(backup->fd, (off_t)(backup->offset + stored_bytes), READ_AHEAD_BYTES,
-                        /* the read-ahead advice is only a hint, so errors are ignored */
-                        POSIX_FADV_WILLNEED);
-    return MS_OK;
-}
 
 static int send_error(struct ms_link *link, const struct ms_backup_read *read, int status)
 {
@@ -141,52 +229,43 @@ static int send_error(struct ms_link *link, const struct ms_backup_read *read, i
     return ms_link_send(link, MS_IPC_BACKUP_CHUNK, &chunk);
 }
 
-static int send_chunk(struct api_backup *backup, struct ms_link *link)
+static int send_chunk(struct api_backup *backup, struct ms_link *link, size_t available_bytes)
 {
-    const uint64_t size_bytes = snapshot_padded_bytes(backup->file_bytes);
     const size_t payload_max = ms_link_payload_max(link, MS_IPC_BACKUP_CHUNK);
-    const struct ms_backup_chunk chunk = {
-        .request = backup->request, .offset = backup->offset, .size_bytes = size_bytes};
-    const uint64_t rest = size_bytes - backup->offset;
-    size_t len_bytes = payload_max < MS_SNAP_CHUNK_BYTES ? payload_max : MS_SNAP_CHUNK_BYTES;
+    const size_t len_bytes = MIN(available_bytes, MIN(payload_max, MS_SNAP_CHUNK_BYTES));
+    const struct ms_backup_chunk chunk = {.request = backup->request,
+                                          .offset = backup->offset,
+                                          .size_bytes = export_stream_size_bytes(backup->stream)};
     void *payload;
-    int rc;
+    const int rc = ms_link_begin_payload(link, MS_IPC_BACKUP_CHUNK, &chunk, len_bytes, &payload);
 
-    len_bytes = len_bytes < rest ? len_bytes : rest;
-    rc = ms_link_begin_payload(link, MS_IPC_BACKUP_CHUNK, &chunk, len_bytes, &payload);
     if (rc != MS_OK) {
         return rc;
     }
-    backup->status = read_chunk(backup, payload, len_bytes);
-    if (backup->status != MS_OK) {
-        /*
-         * the file could not be read; without ms_link_commit(), apid never sees the unfinished
-         * message
-         */
-        return MS_OK;
-    }
+    export_stream_read(backup->stream, payload, len_bytes);
     ms_link_commit(link);
     backup->chunk_requested = false;
-    if (len_bytes == rest) {
+    backup->offset += len_bytes;
+    if (backup->offset == chunk.size_bytes) {
         end_backup(backup);
     }
     return MS_OK;
 }
 
-/* Sends the requested chunk or an error. Does nothing if the snapshot is not ready yet. */
+/* Sends the requested chunk or an error. Does nothing if the chunk is not ready yet. */
 static int respond(struct api_backup *backup, struct ms_link *link)
 {
     const struct ms_backup_read read = {.request = backup->request, .offset = backup->offset};
-    int rc = MS_OK;
+    const size_t available_bytes =
+        backup->is_streaming ? export_stream_available_bytes(backup->stream) : 0;
+    int rc;
 
-    if (backup->status == MS_OK && backup->fd >= 0) {
-        rc = send_chunk(backup, link);
+    if (backup->status == MS_OK) {
+        return available_bytes > 0 ? send_chunk(backup, link, available_bytes) : MS_OK;
     }
-    if (rc == MS_OK && backup->chunk_requested && backup->status != MS_OK) {
-        rc = send_error(link, &read, backup->status);
-        if (rc == MS_OK) {
-            end_backup(backup);
-        }
+    rc = send_error(link, &read, backup->status);
+    if (rc == MS_OK) {
+        end_backup(backup);
     }
     return rc;
 }
@@ -228,11 +307,9 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
     if (backup == NULL) {
         return send_error(link, &read, read.offset == 0 ? MS_EFULL : MS_ENOENT);
     }
-    if (backup->chunk_requested ||
-        (backup->fd >= 0 && read.offset >= snapshot_padded_bytes(backup->file_bytes))) {
+    if (backup->chunk_requested || read.offset != backup->offset) {
         return MS_EPROTO;
     }
-    backup->offset = read.offset;
     backup->chunk_requested = true;
     rc = respond(backup, link);
     /* if the ring is full, api_backups_send_pending() sends the response later */

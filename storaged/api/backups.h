@@ -2,8 +2,9 @@
  * Backups that apids stream to their clients.
  *
  * Each backup starts as a snapshot request (storaged/snapshot/requests.h), which yields an open
- * file. The apid then requests the file one chunk at a time. The apid thus controls the transfer
- * rate, and storaged buffers nothing.
+ * file. A background thread converts that file to etcd's format (storaged/etcd/export_stream.h),
+ * and the apid requests the result one chunk at a time. The apid thus controls the transfer rate.
+ * The conversion does not use the engine, so a slow client delays neither writes nor compaction.
  */
 #ifndef METASTORE_STORAGED_API_BACKUPS_H
 #define METASTORE_STORAGED_API_BACKUPS_H
@@ -13,6 +14,7 @@
 
 #include "common/ipc/control.h"
 #include "common/ipc/link.h"
+#include "storaged/etcd/export_stream.h"
 
 /* Maximum number of concurrent backups across all apids. */
 #define API_BACKUPS_MAX 4
@@ -24,7 +26,7 @@
 #define API_BACKUPS_ID_FLAG (UINT64_C(1) << 63)
 
 struct api_backup {
-    /* id of the snapshot request for this backup, or 0 if this slot is free */
+    /* id of the pending snapshot request for this backup, or 0 if none is pending */
     uint64_t snapshot_request_id;
     uint32_t instance;
     /*
@@ -36,8 +38,12 @@ struct api_backup {
     uint64_t request;
     uint64_t offset;
     int status; /* any status other than MS_OK is sent to the apid and ends the backup */
-    int fd;     /* -1 until the snapshot is ready */
-    uint64_t file_bytes;
+    /* the snapshot, while `stream` is still busy with this slot's previous backup; otherwise -1 */
+    int fd;
+    raft_index snapshot_index;
+    bool had_space;    /* true if there was enough disk space at some time during this backup */
+    bool is_streaming; /* true if the output of `stream` belongs to this backup */
+    struct export_stream *stream; /* created for the slot's first backup, and then reused */
 };
 
 struct api_backups {
@@ -48,8 +54,23 @@ struct api_backups {
      * api_backups_failed(), possibly before this callback returns.
      */
     void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
+    /* Arranges for api_backups_collect() to be called whenever fd is readable. */
+    int (*watch)(void *ctx, int fd, struct ms_err *err);
     void *ctx;
 };
+
+/* Stops the background threads. Call api_backups_drop() for every apid first. */
+void api_backups_fini(struct api_backups *backups);
+
+/* Collects the progress of the background threads. */
+void api_backups_collect(struct api_backups *backups);
+
+/*
+ * Fails the backups that may have caused a shortage of disk space. Such a backup began before the
+ * shortage, and keeps the blocks of a deleted snapshot file in use. The snapshots before
+ * oldest_index have been deleted. Call this function periodically, also while space is not short.
+ */
+void api_backups_check_space(struct api_backups *backups, bool is_short, raft_index oldest_index);
 
 /* Returns true for the message types that this module handles: BACKUP_READ and BACKUP_END. */
 bool api_backups_accepts(enum ms_ipc_type type);
@@ -74,7 +95,8 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance);
 void api_backups_taken(struct api_backups *backups, const struct ms_control_snapshot_taken *taken,
                        int fd);
 
-/* Records that the snapshot for a backup could not be created. */
-void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id);
+/* Logs why the snapshot for a backup could not be created, and fails the backup. */
+void api_backups_failed(struct api_backups *backups, uint64_t snapshot_request_id,
+                        const struct ms_err *err);
 
 #endif

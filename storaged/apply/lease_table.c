@@ -147,8 +147,8 @@ static int store(struct lease_table *lease_table, struct engine *engine, const s
     return engine_record_put(engine, name, sizeof(name), value, sizeof(value), err);
 }
 
-static int decode_lease(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                        size_t value_bytes, struct lease *out, struct ms_err *err)
+int lease_table_decode_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                              size_t value_bytes, struct lease *out, struct ms_err *err)
 {
     static const uint8_t zeros[6];
 
@@ -175,7 +175,7 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
     struct lease_table *lease_table = ctx;
     struct lease decoded;
     struct lease *lease;
-    int rc = decode_lease(name, name_bytes, value, value_bytes, &decoded, err);
+    int rc = lease_table_decode_record(name, name_bytes, value, value_bytes, &decoded, err);
 
     if (rc != MS_OK) {
         return rc;
@@ -201,14 +201,6 @@ int lease_table_load(struct lease_table *lease_table, struct engine *engine, str
 
     assert(lease_table->by_id.count == 0);
     return engine_records_with_prefix(engine, &tag, sizeof(tag), load_record, lease_table, err);
-}
-
-int lease_table_verify_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                              size_t value_bytes, struct ms_err *err)
-{
-    struct lease decoded;
-
-    return decode_lease(name, name_bytes, value, value_bytes, &decoded, err);
 }
 
 /* ---- changes ------------------------------------------------------------------------------- */

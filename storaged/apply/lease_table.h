@@ -93,9 +93,9 @@ void lease_table_destroy(struct lease_table *lease_table);
  */
 int lease_table_load(struct lease_table *lease_table, struct engine *engine, struct ms_err *err);
 
-/* Returns MS_ECORRUPT if lease_table_load() could not decode this lease record. */
-int lease_table_verify_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                              size_t value_bytes, struct ms_err *err);
+/* Decodes a lease record. Returns MS_ECORRUPT if the record is invalid. */
+int lease_table_decode_record(const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                              size_t value_bytes, struct lease *out, struct ms_err *err);
 
 /* Writes the record of a lease to a sink. Returns the sink's error on failure. */
 int lease_table_export(const struct engine_sink *sink, const struct lease *lease,

@@ -46,6 +46,7 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
                         size_t value_bytes, struct ms_err *err)
 {
     struct last_name *last = ctx;
+    struct lease lease;
     int rc = content_check_record(name, name_bytes, err);
 
     if (rc != MS_OK) {
@@ -57,7 +58,7 @@ static int check_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     memcpy(last->data, name, name_bytes);
     last->len_bytes = name_bytes;
     return name[0] == ENGINE_RECORD_LEASE
-               ? lease_table_verify_record(name, name_bytes, value, value_bytes, err)
+               ? lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err)
                : MS_OK;
 }
 

@@ -1,10 +1,10 @@
 /*
- * The trailer of a snapshot saved through the etcd API. etcd's tools expect this padding and
- * checksum.
+ * The trailer of a snapshot that was saved through the etcd API of an earlier build. Those builds
+ * sent metastore's own format, with the padding and checksum that etcd's tools expect.
  *
  *   0  .  the snapshot (format.h)
  *   .  .  at least 512 zeros, up to a multiple of 512 bytes; no chunk header starts with zeros
- *   .  32 SHA-256 of all preceding bytes; apid appends it, and a saved copy may omit it
+ *   .  32 SHA-256 of all preceding bytes; a saved copy may omit it
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_SHA256_TRAILER_H
 #define METASTORE_STORAGED_SNAPSHOT_SHA256_TRAILER_H

@@ -2,7 +2,7 @@
 # Runs a series of etcdctl commands, and prints their output and exit status. Usage: etcdctl.sh PORT
 #
 # This is a client for compare_with_etcd.sh. It omits make-mirror (needs two servers), snapshot (the
-# file formats differ), users and roles, and the benchmarks `check perf` and `check datascale`.
+# sizes and hashes differ), users and roles, and the benchmarks `check perf` and `check datascale`.
 set -u -o pipefail
 command -v etcdctl >/dev/null || { echo "FAIL: etcdctl is not on the PATH"; exit 1; }
 export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=127.0.0.1:$1

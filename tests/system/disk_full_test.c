@@ -223,6 +223,48 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     node_finish(&node);
 }
 
+/* Waits until the engine, which measures its size periodically, reports at least `bytes`. */
+static void await_store_bytes(uint64_t bytes)
+{
+    static const char name[] = "\nmetastore_store_bytes ";
+
+    for (;;) {
+        ASSERT_STATUS(http_get(client, "/metrics", &response), 200);
+        if (strtoull(strstr(response.body, name) + strlen(name), NULL, 10) >= bytes) {
+            return;
+        }
+        (void)usleep(50000);
+    }
+}
+
+/* A snapshot for a client needs no space for its uncompressed form, and none that writes need. */
+Test(disk_full, a_snapshot_download_leaves_space_for_writes, .timeout = 200)
+{
+    const struct http_request save = {
+        .method = "POST", .path = "/v3/maintenance/snapshot", .body = "{}", .body_bytes = 2};
+    char ballast[FILES_PATH_BYTES];
+
+    if (!mount_small_disk()) {
+        cr_skip("needs root and mount namespaces");
+    }
+    memset(value, 'v', VALUE_BYTES);
+    node_start(&node, NULL);
+    for (int i = 0; i < 20; i++) {
+        ASSERT_STATUS(http_put(client, "/key", value, &response), 204);
+    }
+    await_store_bytes(1 << 20);
+    fill_disk(1 << 20, ballast, sizeof(ballast));
+    /* RocksDB has not compressed the values yet, so the node expects a large snapshot. */
+    ASSERT_STATUS(http_send(client, &save, &response), on_rocksdb() ? 429 : 200);
+    cr_assert_eq(strstr(response.body, "space exceeded") != NULL, on_rocksdb());
+    cr_assert_eq(unlink(ballast), 0);
+    assert_writable_again();
+    ASSERT_STATUS(http_send(client, &save, &response), 200);
+    cr_assert_null(strstr(response.body, "\"error\""));
+    assert_no_worker_down();
+    node_finish(&node);
+}
+
 /* A node that has filled its own disk must still serve reads after a restart. */
 Test(disk_full, a_restart_on_a_full_disk_serves_reads, .timeout = 200)
 {

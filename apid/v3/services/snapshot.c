@@ -1,7 +1,7 @@
 /*
  * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
  *
- * `metastorectl restore` accepts the file that the client saves. The next chunk is read only after
+ * The file that the client saves is in etcd's own format. The next chunk is read only after
  * the previous one has been sent, so apid holds only one chunk per client in memory. Any failure
  * ends the stream with an error, so a client cannot mistake a partial snapshot for a complete one.
  */

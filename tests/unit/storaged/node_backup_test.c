@@ -2,8 +2,8 @@
  * Tests backups that an apid streams from storaged.
  */
 #include "storaged/api/backups.h"
-#include "storaged/offline/check.h"
-#include "storaged/snapshot/sha256_trailer.h"
+#include "storaged/etcd/reader.h"
+#include "storaged/node_private.h"
 #include "tests/unit/storaged/node_fixture.h"
 
 #define PUTS 300
@@ -47,23 +47,35 @@ static struct ms_backup_chunk read_chunk(uint64_t request, uint64_t offset,
     return chunk;
 }
 
-static void no_progress(void *ctx, const char *part, uint64_t done_bytes, uint64_t total_bytes)
+static void on_warning(void *ctx, const char *text)
 {
     (void)ctx;
-    (void)part;
-    cr_assert_leq(done_bytes, total_bytes);
+    cr_assert_not_null(strstr(text, "no checksum"), "%s", text); /* apid adds the checksum. */
 }
 
-/* Verifies a downloaded backup file and returns its applied index in *applied. */
-static int check(int fd, raft_index *applied)
+static void on_progress(void *ctx, const char *phase, uint64_t done_bytes, uint64_t total_bytes)
 {
-    static struct snapshot_summary facts;
-    const struct check_events events = {.progress = no_progress};
-    struct ms_err err;
-    int rc = check_file(fd, "backup", &events, &facts, &err);
+    (void)ctx;
+    (void)phase;
+    (void)done_bytes;
+    (void)total_bytes;
+}
 
-    *applied = facts.info.meta.applied;
-    return rc;
+/* Verifies a downloaded backup file and returns its applied index. */
+static raft_index applied_index_of(FILE *file)
+{
+    char path[32];
+    const struct etcd_read_options options = {
+        .path = path,
+        .scratch_dir = f.config.node_dir,
+        .sort_bytes = ETCD_READ_SORT_BYTES,
+        .events = {.warning = on_warning, .progress = on_progress}};
+    struct etcd_summary summary;
+    struct ms_err err;
+
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fileno(file));
+    cr_assert_eq(etcd_reader_run(&options, &summary, &err), MS_OK, "%s", err.text);
+    return summary.meta.applied;
 }
 
 Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
@@ -71,7 +83,6 @@ Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
     static struct fixture_payload payload;
     struct ms_backup_chunk chunk = {.size_bytes = 1};
     FILE *file = tmpfile();
-    raft_index applied = 0;
     unsigned chunks = 0;
 
     cr_assert_not_null(file);
@@ -85,9 +96,7 @@ Test(node_backup, chunks_form_a_snapshot_of_all_applied_entries)
     cr_assert_gt(chunks, 1);
     cr_assert_eq(chunk.size_bytes % 512, 0, "etcd's tools expect a multiple of 512 bytes");
     cr_assert_eq(fflush(file), 0);
-    rewind(file);
-    cr_assert_eq(check(fileno(file), &applied), MS_OK);
-    cr_assert_eq(applied, PUTS);
+    cr_assert_eq(applied_index_of(file), PUTS);
     cr_assert_eq(read_chunk(1, 100, &payload).status, MS_ENOENT,
                  "a completed backup must no longer be readable");
     (void)fclose(file);
@@ -106,6 +115,25 @@ Test(node_backup, concurrent_backups_are_limited)
     cr_assert_eq(read_chunk(9, 0, &payload).status, MS_EFULL);
     fixture_send(&f.api, MS_IPC_BACKUP_END, &end);
     cr_assert_eq(read_chunk(9, 0, &payload).status, MS_OK);
+    fixture_fini(&f);
+}
+
+Test(node_backup, a_deleted_snapshot_is_released_when_disk_space_runs_out)
+{
+    static struct fixture_payload payload;
+    struct api_backups *backups;
+    uint64_t at;
+
+    start();
+    backups = &f.node->api.backups;
+    cr_assert_eq(read_chunk(1, 0, &payload).status, MS_OK);
+    at = payload.len_bytes;
+    api_backups_check_space(backups, false, PUTS + 1);
+    api_backups_check_space(backups, true, PUTS);
+    cr_assert_eq(read_chunk(1, at, &payload).status, MS_OK);
+    api_backups_check_space(backups, true, PUTS + 1);
+    cr_assert_eq(read_chunk(1, at + payload.len_bytes, &payload).status, MS_ENOSPC);
+    cr_assert_eq(read_chunk(2, 0, &payload).status, MS_OK);
     fixture_fini(&f);
 }
 

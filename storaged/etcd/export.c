@@ -1,0 +1,419 @@
+/*
+ * A snapshot lists its metadata records first, and its changes last, in the order of their
+ * revisions. That is also the order of etcd's bucket `key`, so leases and changes are converted as
+ * they are read. Only the users and roles are collected in memory, because they must be sorted.
+ */
+#include "storaged/etcd/export.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+#include "common/auth/state.h"
+#include "common/be.h"
+#include "storaged/apply/lease_table.h"
+#include "storaged/etcd/schema.h"
+
+_Static_assert(MS_AUTH_NAME_BYTES_MAX <= BOLT_WRITER_KEY_BYTES_MAX, "names are used as keys");
+
+#define VARINT_BYTES_MAX 10
+#define WIRE_VARINT      0
+#define WIRE_BYTES       2
+
+/* A protobuf message that is being encoded. */
+struct message {
+    uint8_t *data;
+    size_t len_bytes;
+    size_t capacity;
+    bool has_failed; /* true if memory ran out, so that the message is incomplete */
+};
+
+struct exporter {
+    struct bolt_writer *writer;
+    struct etcd_export_summary *summary;
+    struct engine_snapshot_info info;
+    struct ms_auth auth;
+    struct message message;
+    struct message nested;  /* a message that becomes a field of `message` */
+    uint64_t last_revision; /* revision of the last change so far, or 0 */
+    bool has_lease_bucket;  /* true once the bucket `lease` is complete */
+};
+
+static int out_of_memory(struct ms_err *err)
+{
+    return ms_err_set(err, MS_ENOMEM, 0, "out of memory while converting a snapshot for etcd");
+}
+
+/* ---- protobuf ---- */
+
+static void add_raw(struct message *message, const void *data, size_t len_bytes)
+{
+    if (MS_ARRAY_RESERVE(&message->data, &message->capacity, message->len_bytes + len_bytes) !=
+        MS_OK) {
+        message->has_failed = true;
+    } else if (len_bytes > 0) {
+        memcpy(message->data + message->len_bytes, data, len_bytes);
+        message->len_bytes += len_bytes;
+    }
+}
+
+/* Adds a tag, which must fit in one byte, and a variable-length integer. */
+static void add_tagged(struct message *message, unsigned tag, uint64_t number)
+{
+    uint8_t encoded[1 + VARINT_BYTES_MAX] = {(uint8_t)tag};
+    size_t len_bytes = 1;
+
+    for (; number >= 0x80; number >>= 7) {
+        encoded[len_bytes++] = (uint8_t)(number | 0x80);
+    }
+    encoded[len_bytes++] = (uint8_t)number;
+    add_raw(message, encoded, len_bytes);
+}
+
+/* Adds an integer field. As etcd does, this omits a field that has its default value. */
+static void add_number(struct message *message, unsigned field, uint64_t number)
+{
+    if (number != 0) {
+        add_tagged(message, field << 3 | WIRE_VARINT, number);
+    }
+}
+
+/* Adds a field of bytes, unless it is empty. */
+static void add_bytes(struct message *message, unsigned field, struct ms_auth_bytes bytes)
+{
+    if (bytes.len_bytes > 0) {
+        add_tagged(message, field << 3 | WIRE_BYTES, bytes.len_bytes);
+        add_raw(message, bytes.data, bytes.len_bytes);
+    }
+}
+
+/* Moves exporter->nested into a field of exporter->message, even if it is empty. */
+static void add_nested(struct exporter *exporter, unsigned field)
+{
+    add_tagged(&exporter->message, field << 3 | WIRE_BYTES, exporter->nested.len_bytes);
+    add_raw(&exporter->message, exporter->nested.data, exporter->nested.len_bytes);
+    exporter->nested.len_bytes = 0;
+}
+
+/* Stores exporter->message under a key of the current bucket, and starts a new message. */
+static int put_message(struct exporter *exporter, const void *key, size_t key_bytes,
+                       struct ms_err *err)
+{
+    const size_t len_bytes = exporter->message.len_bytes;
+
+    if (exporter->message.has_failed || exporter->nested.has_failed) {
+        return out_of_memory(err);
+    }
+    exporter->message.len_bytes = 0;
+    return bolt_writer_put(exporter->writer, key, key_bytes, exporter->message.data, len_bytes,
+                           err);
+}
+
+/* ---- leases ---- */
+
+static int put_lease(struct exporter *exporter, const struct lease *lease, struct ms_err *err)
+{
+    uint8_t key[sizeof(uint64_t)];
+
+    ms_be_put_u64(key, lease->node.id);
+    add_number(&exporter->message, ETCD_LEASE_ID, lease->node.id);
+    add_number(&exporter->message, ETCD_LEASE_TTL, lease->ttl_s);
+    /*
+     * Unless its lease checkpoints are enabled, etcd never clears a remaining TTL. Each renewal
+     * would then extend the lease by less than its TTL, and the lease could expire early. Store the
+     * remaining TTL only for the lease of a REST key with a TTL, which clients do not renew.
+     */
+    if (lease->is_key_owned) {
+        add_number(&exporter->message, ETCD_LEASE_REMAINING_TTL, lease->remaining_s);
+    }
+    return put_message(exporter, key, sizeof(key), err);
+}
+
+static int end_leases(struct exporter *exporter, struct ms_err *err)
+{
+    if (exporter->has_lease_bucket) {
+        return MS_OK;
+    }
+    exporter->has_lease_bucket = true;
+    return bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_LEASE, err);
+}
+
+/* ---- keys ---- */
+
+static void encode_revision(uint64_t revision, uint32_t sub, uint8_t dst[ETCD_REVISION_BYTES])
+{
+    ms_be_put_u64(dst, revision);
+    dst[ETCD_REVISION_SEPARATOR_AT] = ETCD_REVISION_SEPARATOR;
+    ms_be_put_u64(dst + ETCD_REVISION_SUB_AT, sub);
+}
+
+static int on_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    struct exporter *exporter = ctx;
+    struct message *message = &exporter->message;
+    const struct ms_kv *kv = &change->kv;
+    uint8_t key[ETCD_REVISION_BYTES + 1] = {[ETCD_REVISION_BYTES] = ETCD_TOMBSTONE_MARK};
+    const int rc = end_leases(exporter, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    exporter->last_revision = kv->mod_revision;
+    encode_revision(kv->mod_revision, change->sub, key);
+    add_bytes(message, ETCD_KV_KEY, (struct ms_auth_bytes){kv->key, kv->key_bytes});
+    if (change->tombstone) {
+        return put_message(exporter, key, sizeof(key), err);
+    }
+    add_number(message, ETCD_KV_CREATE_REVISION, kv->create_revision);
+    add_number(message, ETCD_KV_MOD_REVISION, kv->mod_revision);
+    add_number(message, ETCD_KV_VERSION, kv->version);
+    add_bytes(message, ETCD_KV_VALUE, (struct ms_auth_bytes){kv->value, kv->value_bytes});
+    add_number(message, ETCD_KV_LEASE, kv->lease);
+    return put_message(exporter, key, ETCD_REVISION_BYTES, err);
+}
+
+/* etcd stores no index by key, so the snapshot's lists of revisions are not needed. */
+static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
+                  size_t count, struct ms_err *err)
+{
+    (void)ctx;
+    (void)key;
+    (void)key_bytes;
+    (void)revs;
+    (void)count;
+    (void)err;
+    return MS_OK;
+}
+
+/*
+ * Completes the bucket `key`. etcd's tools take the store's revision from the last entry of this
+ * bucket. After a revision bump or a compacted delete, no change has that revision. A tombstone for
+ * the empty key then stands in for it. No client can read or watch the empty key.
+ */
+static int end_keys(struct exporter *exporter, struct ms_err *err)
+{
+    const struct engine_change marker = {.kv.mod_revision = exporter->info.meta.revision,
+                                         .tombstone = true};
+    int rc = end_leases(exporter, err);
+
+    if (rc == MS_OK && marker.kv.mod_revision > 1 &&
+        marker.kv.mod_revision > exporter->last_revision) {
+        rc = on_change(exporter, &marker, err);
+    }
+    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_KEY, err) : rc;
+}
+
+/* ---- users and roles ---- */
+
+static int auth_failed(int rc, struct ms_err *err)
+{
+    return ms_err_set(err, rc, 0, "cannot load the users and roles of a snapshot: %s",
+                      ms_status_text(rc));
+}
+
+static void note_argon2_user(struct etcd_export_summary *summary, struct ms_auth_bytes name)
+{
+    const size_t used_bytes = strlen(summary->argon2_names);
+    const size_t free_bytes = sizeof(summary->argon2_names) - used_bytes;
+
+    summary->argon2_users++;
+    if (sizeof(",") + name.len_bytes <= free_bytes) {
+        (void)snprintf(summary->argon2_names + used_bytes, free_bytes, "%s%.*s",
+                       used_bytes > 0 ? "," : "", (int)name.len_bytes, (const char *)name.data);
+    }
+}
+
+/*
+ * An Argon2id hash is stored unchanged. etcd rejects every password for such a user until the
+ * password is changed, and a restore into metastore keeps the password.
+ */
+static void encode_user(struct exporter *exporter, const struct ms_auth_change *user)
+{
+    const struct ms_auth_rows roles =
+        ms_auth_named(&exporter->auth, MS_AUTH_GRANT_ROLE, user->name);
+    const struct ms_auth_bytes hash = user->argument;
+
+    if (hash.len_bytes > 0 && strncmp((const char *)hash.data, "$2", 2) != 0) {
+        note_argon2_user(exporter->summary, user->name);
+    }
+    add_bytes(&exporter->message, ETCD_USER_NAME, user->name);
+    add_bytes(&exporter->message, ETCD_USER_PASSWORD, hash);
+    for (size_t i = 0; i < roles.count; i++) {
+        add_bytes(&exporter->message, ETCD_USER_ROLES, roles.items[i]->value.argument);
+    }
+    add_number(&exporter->nested, ETCD_USER_OPTIONS_NO_PASSWORD, hash.len_bytes == 0);
+    add_nested(exporter, ETCD_USER_OPTIONS);
+}
+
+static enum etcd_permission_type permission_type(unsigned access)
+{
+    if (access == MS_AUTH_READ_WRITE) {
+        return ETCD_PERMISSION_READWRITE;
+    }
+    return access == MS_AUTH_WRITE ? ETCD_PERMISSION_WRITE : ETCD_PERMISSION_READ;
+}
+
+static void encode_role(struct exporter *exporter, const struct ms_auth_change *role)
+{
+    const struct ms_auth_rows permissions =
+        ms_auth_named(&exporter->auth, MS_AUTH_GRANT_PERMISSION, role->name);
+
+    add_bytes(&exporter->message, ETCD_ROLE_NAME, role->name);
+    for (size_t i = 0; i < permissions.count; i++) {
+        const struct ms_auth_change *permission = &permissions.items[i]->value;
+
+        add_number(&exporter->nested, ETCD_PERMISSION_TYPE, permission_type(permission->access));
+        add_bytes(&exporter->nested, ETCD_PERMISSION_KEY, permission->argument);
+        add_bytes(&exporter->nested, ETCD_PERMISSION_RANGE_END, permission->range_end);
+        add_nested(exporter, ETCD_ROLE_PERMISSIONS);
+    }
+}
+
+/* Writes the bucket of the users or of the roles. `action` selects the rows. */
+static int write_rows(struct exporter *exporter, enum ms_auth_action action,
+                      void (*encode)(struct exporter *exporter, const struct ms_auth_change *row),
+                      const char *bucket, struct ms_err *err)
+{
+    const struct ms_auth_rows rows = ms_auth_all(&exporter->auth, action);
+    int rc = MS_OK;
+
+    for (size_t i = 0; i < rows.count && rc == MS_OK; i++) {
+        const struct ms_auth_change *row = &rows.items[i]->value;
+
+        encode(exporter, row);
+        rc = put_message(exporter, row->name.data, row->name.len_bytes, err);
+    }
+    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, bucket, err) : rc;
+}
+
+static int put_named(struct exporter *exporter, const char *name, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    return bolt_writer_put(exporter->writer, name, strlen(name), value, value_bytes, err);
+}
+
+static int put_integer(struct exporter *exporter, const char *name, uint64_t number,
+                       struct ms_err *err)
+{
+    uint8_t value[sizeof(number)];
+
+    ms_be_put_u64(value, number);
+    return put_named(exporter, name, value, sizeof(value), err);
+}
+
+static int write_auth(struct exporter *exporter, struct ms_err *err)
+{
+    int rc = ms_auth_load_finish(&exporter->auth);
+    const uint8_t is_enabled = exporter->auth.is_enabled;
+
+    if (rc != MS_OK) {
+        return auth_failed(rc, err);
+    }
+    rc = put_named(exporter, ETCD_AUTH_ENABLED, &is_enabled, sizeof(is_enabled), err);
+    if (rc == MS_OK) {
+        rc = put_integer(exporter, ETCD_AUTH_REVISION, exporter->auth.revision, err);
+    }
+    if (rc == MS_OK) {
+        rc = bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_AUTH, err);
+    }
+    if (rc == MS_OK) {
+        rc = write_rows(exporter, MS_AUTH_ADD_USER, encode_user, ETCD_BUCKET_USERS, err);
+    }
+    return rc == MS_OK ? write_rows(exporter, MS_AUTH_ADD_ROLE, encode_role, ETCD_BUCKET_ROLES, err)
+                       : rc;
+}
+
+/* ---- the whole snapshot ---- */
+
+static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    struct exporter *exporter = ctx;
+    struct lease lease;
+    int rc;
+
+    if (name[0] == ENGINE_RECORD_LEASE) {
+        rc = lease_table_decode_record(name, name_bytes, value, value_bytes, &lease, err);
+        return rc == MS_OK ? put_lease(exporter, &lease, err) : rc;
+    }
+    if (name[0] == ENGINE_RECORD_AUTH) {
+        rc = name_bytes == MS_AUTH_RECORD_NAME_BYTES
+                 ? ms_auth_load_record(&exporter->auth, ms_be_get_u32(name + 1), value, value_bytes)
+                 : MS_ECORRUPT;
+        return rc == MS_OK ? MS_OK : auth_failed(rc, err);
+    }
+    return MS_OK; /* etcd has no use for the other records. */
+}
+
+static int write_meta(struct exporter *exporter, struct ms_err *err)
+{
+    const struct ms_store_meta *meta = &exporter->info.meta;
+    uint8_t compacted[ETCD_REVISION_BYTES];
+    int rc = put_integer(exporter, ETCD_META_CONSISTENT_INDEX, meta->applied, err);
+
+    encode_revision(meta->compact_revision, 0, compacted);
+    if (rc == MS_OK && meta->compact_revision > 0) {
+        rc = put_named(exporter, ETCD_META_FINISHED_COMPACT, compacted, sizeof(compacted), err);
+    }
+    if (rc == MS_OK && meta->compact_revision > 0) {
+        rc = put_named(exporter, ETCD_META_SCHEDULED_COMPACT, compacted, sizeof(compacted), err);
+    }
+    return rc == MS_OK ? bolt_writer_end_bucket(exporter->writer, ETCD_BUCKET_META, err) : rc;
+}
+
+static int convert(struct exporter *exporter, struct snapshot_reader *reader, struct ms_err *err)
+{
+    static const char *const empty_buckets[] = {ETCD_BUCKET_ALARM, ETCD_BUCKET_CLUSTER,
+                                                ETCD_BUCKET_MEMBERS, ETCD_BUCKET_MEMBERS_REMOVED};
+    const struct engine_sink sink = {
+        .record = on_record, .key = on_key, .change = on_change, .ctx = exporter};
+    int rc = snapshot_reader_header(reader, &exporter->info, err);
+
+    if (rc == MS_OK) {
+        rc = snapshot_reader_run(reader, &sink, err);
+    }
+    if (rc == MS_OK) {
+        rc = end_keys(exporter, err);
+    }
+    if (rc == MS_OK) {
+        rc = write_auth(exporter, err);
+    }
+    if (rc == MS_OK) {
+        rc = write_meta(exporter, err);
+    }
+    for (size_t i = 0; i < sizeof(empty_buckets) / sizeof(empty_buckets[0]) && rc == MS_OK; i++) {
+        rc = bolt_writer_end_bucket(exporter->writer, empty_buckets[i], err);
+    }
+    return rc == MS_OK ? bolt_writer_finish(exporter->writer, err) : rc;
+}
+
+int etcd_export(const struct snapshot_input *input, const struct snapshot_output *output,
+                struct etcd_export_summary *summary, struct ms_err *err)
+{
+    struct exporter *exporter = calloc(1, sizeof(*exporter));
+    struct snapshot_reader *reader = NULL;
+    int rc;
+
+    if (exporter == NULL) {
+        return out_of_memory(err);
+    }
+    summary->argon2_users = 0;
+    summary->argon2_names[0] = '\0';
+    exporter->summary = summary;
+    ms_auth_init(&exporter->auth);
+    rc = snapshot_reader_create(input, &reader, err);
+    if (rc == MS_OK) {
+        rc = bolt_writer_create(output, &summary->layout, &exporter->writer, err);
+    }
+    if (rc == MS_OK) {
+        rc = convert(exporter, reader, err);
+    }
+    snapshot_reader_destroy(reader);
+    bolt_writer_destroy(exporter->writer);
+    ms_auth_fini(&exporter->auth);
+    free(exporter->message.data);
+    free(exporter->nested.data);
+    free(exporter);
+    return rc;
+}

@@ -1,0 +1,59 @@
+/*
+ * Converts a snapshot file to etcd's format (export.h) on a background thread, while the owner
+ * reads the result.
+ *
+ * The result is never stored as a whole. It passes through a small buffer, and the thread waits
+ * while that buffer is full. A slow reader therefore holds only the snapshot file and the buffer.
+ * Call all functions on the owner's thread. Only export_stream_destroy() blocks.
+ */
+#ifndef METASTORE_STORAGED_ETCD_EXPORT_STREAM_H
+#define METASTORE_STORAGED_ETCD_EXPORT_STREAM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Number of descriptors that export_stream_fds() returns. */
+#define EXPORT_STREAM_FDS 2
+
+struct export_stream;
+
+/* Creates an idle stream and its thread. Returns MS_ENOMEM or MS_EIO on failure. */
+int export_stream_create(struct export_stream **out, struct ms_err *err);
+
+/* Cancels any conversion, waits for the thread and frees the stream. Accepts NULL. */
+void export_stream_destroy(struct export_stream *stream);
+
+/* Returns borrowed descriptors. Call export_stream_collect() when one of them is readable. */
+void export_stream_fds(const struct export_stream *stream, int out[EXPORT_STREAM_FDS]);
+
+/* Returns true from the start of a conversion until export_stream_collect() has seen its end. */
+bool export_stream_is_busy(const struct export_stream *stream);
+
+/*
+ * Starts converting the snapshot file `fd`, and discards unread output of the previous conversion.
+ * Takes ownership of fd, whose file position nothing else may use. The stream must not be busy.
+ */
+void export_stream_take_file(struct export_stream *stream, int fd);
+
+/* Makes the running conversion, if any, end soon. */
+void export_stream_cancel(struct export_stream *stream);
+
+/*
+ * Resets the descriptors. If a conversion has failed, returns its error once. The error of a
+ * canceled conversion is MS_EAGAIN.
+ */
+int export_stream_collect(struct export_stream *stream, struct ms_err *err);
+
+/* Returns the number of bytes that can be read now. */
+size_t export_stream_available_bytes(const struct export_stream *stream);
+
+/* Returns the size of the whole result. It is valid once any bytes have been available. */
+uint64_t export_stream_size_bytes(const struct export_stream *stream);
+
+/* Moves the next len_bytes bytes, which must be available, to dst. */
+void export_stream_read(struct export_stream *stream, uint8_t *dst, size_t len_bytes);
+
+#endif
