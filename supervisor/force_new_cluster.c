@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/initial_cluster.h"
 #include "common/file.h"
 #include "common/kv/memdb_dirs.h"
 #include "common/log.h"
@@ -68,6 +69,28 @@ static int create_marker(const struct supervisor *s, struct ms_err *err)
     return datadir_sync(s->config.node_dir, err);
 }
 
+/*
+ * Copies this node's peer URLs in the new cluster. etcd's command line supplies a default for the
+ * advertised URL. That default does not replace the URLs that the node was first started with,
+ * because operators often force a new cluster with only a few of the usual options.
+ */
+static int own_urls(const struct ms_config *config, char dst[static MS_PEER_URL_BYTES],
+                    struct ms_err *err)
+{
+    const bool is_default = strcmp(config->advertise_peer_urls, MS_ETCD_PEER_URL) == 0;
+    struct ms_config_member member;
+
+    for (uint64_t i = 0; is_default && ms_config_member_at(config, i, &member) == MS_OK; i++) {
+        if (member.id == config->id) {
+            memcpy(dst, member.peer_urls, strlen(member.peer_urls) + 1);
+            return MS_OK;
+        }
+    }
+    return ms_config_own_urls(config, dst) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
+}
+
 /* ---- building the new files ---- */
 
 /* Sets the new cluster's membership, and a random token that makes its id unique. */
@@ -82,9 +105,7 @@ static int describe_cluster(struct ms_offline_request *request, struct ms_err *e
     (void)snprintf(request->token, sizeof(request->token), "%016" PRIx64, token);
     request->conf.member_count = 1;
     *self = (struct ms_conf_member){.id = request->config.id, .flags = MS_CONF_VOTER};
-    return ms_config_own_urls(&request->config, self->peer_url) == MS_OK
-               ? MS_OK
-               : ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
+    return own_urls(&request->config, self->peer_url, err);
 }
 
 static int run_step(const struct supervisor *s, struct ms_offline_request *request, int backup_fd,
@@ -166,24 +187,35 @@ static int build(const struct supervisor *s, struct ms_err *err)
 static int replace_entry(const struct supervisor *s, const char *name, struct ms_err *err)
 {
     char built[NAME_MAX];
+    char old_log[PATH_MAX] = "";
     bool exists = false;
     int rc;
 
     (void)snprintf(built, sizeof(built), BUILT_NAME "/%s", name);
     rc = set_exists(s, built, &exists, err);
-    if (rc == MS_OK && exists) {
-        rc = remove_entry(s, name, err);
+    if (rc != MS_OK || !exists) {
+        return rc;
     }
-    return rc == MS_OK && exists ? rename_entry(s, built, name, err) : rc;
+    /* With --wal-dir, the log is a link. Its target must exist until the new log is in place. */
+    if (s->config.wal_dir[0] != '\0' && strcmp(name, MS_NODE_DIR_SNAPSHOTS) != 0 &&
+        readlinkat(s->datadir.dir_fd, name, old_log, sizeof(old_log) - 1) < 0) {
+        old_log[0] = '\0';
+    }
+    rc = remove_entry(s, name, err);
+    if (rc == MS_OK) {
+        rc = rename_entry(s, built, name, err);
+    }
+    return rc == MS_OK && old_log[0] == '/' ? directories_remove(old_log, err) : rc;
 }
 
 /* Makes the node forget the peer URLs of the old members. */
 static int forget_members(struct ms_config *config, struct ms_err *err)
 {
     struct ms_config_member self = {.id = config->id};
+    const int rc = own_urls(config, self.peer_urls, err);
 
-    if (!config->finds_id || ms_config_own_urls(config, self.peer_urls) != MS_OK) {
-        return MS_OK;
+    if (rc != MS_OK || !config->finds_id) {
+        return rc;
     }
     memset(config->members, 0, sizeof(config->members));
     (void)ms_config_add_member(config, &self); /* One member always fits. */
@@ -206,6 +238,9 @@ static int install(struct supervisor *s, struct ms_err *err)
     }
     for (size_t i = 0; rc == MS_OK && i < sizeof(replaced) / sizeof(replaced[0]); i++) {
         rc = replace_entry(s, replaced[i], err);
+    }
+    if (rc == MS_OK) {
+        rc = datadir_renew_data_id(&s->datadir, &s->config, err);
     }
     if (rc == MS_OK) {
         rc = forget_members(&s->config, err);

@@ -13,6 +13,9 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
+/* The peer URL that etcd and etcdutl use by default. */
+#define MS_ETCD_PEER_URL "http://localhost:2380"
+
 /*
  * Sets config->members to the members in --initial-cluster, and config->id to the id of the member
  * named --name. Without --initial-cluster, this node is the only member. With --join, the ids are

@@ -149,7 +149,7 @@ static int find_invalid_reason(const struct memory_state_dir *dir,
     if (dir->base.in_use.epoch == 0) {
         *out = "no previous state exists";
     } else if (strcmp(text, expected) != 0) {
-        *out = "the previous state is from an earlier boot";
+        *out = "the previous state is from an earlier boot or a replaced data directory";
     } else if (options->previous_end == MS_END_CRASHED) {
         *out = "the previous storaged crashed";
     } else if (dir->marker_is_new) {

@@ -3,7 +3,8 @@
  * and decides whether they can be reused.
  *
  *   MEMORY-DIR/metastore-UID-HASH/   Mode 0700. HASH identifies the node's data directory.
- *       owner                        Text: format, boot id, data directory. Locked while in use.
+ *       owner                        Text: format, boot id, data id and directory. Locked while
+ *                                    in use.
  *       poisoned                     Crash marker. Empty, unless storaged crashed.
  *       epoch-N/                     One LMDB environment. Each rebuild creates a new epoch.
  *       locks/epoch-N                The environment's lock file. See common/kv/memdb_dirs.h.

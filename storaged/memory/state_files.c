@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -54,8 +55,9 @@ int state_files_owner_text(const struct memory_state_dir_options *options, char 
     if (rc != MS_OK) {
         return rc;
     }
-    length = snprintf(dst, OWNER_BYTES_MAX, "format=1\nboot_id=%s" NODE_DIR_LINE "%s\n", boot_id,
-                      options->node_dir);
+    length = snprintf(dst, OWNER_BYTES_MAX,
+                      "format=1\nboot_id=%s\ndata_id=%" PRIx64 NODE_DIR_LINE "%s\n", boot_id,
+                      options->data_id, options->node_dir);
     if (length < 0 || length >= OWNER_BYTES_MAX) {
         return ms_err_set(err, MS_EINVAL, 0, "path of the data directory is too long");
     }

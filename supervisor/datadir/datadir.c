@@ -537,6 +537,15 @@ int datadir_write_id(struct datadir *datadir, const struct ms_config *config, st
     return check_identity(datadir, config, err);
 }
 
+int datadir_renew_data_id(struct datadir *datadir, const struct ms_config *config,
+                          struct ms_err *err)
+{
+    const int rc = generate_data_id(&datadir->data_id, err);
+
+    datadir->was_used = true;
+    return rc == MS_OK ? datadir_write_used(datadir, config, err) : rc;
+}
+
 void datadir_remove_memory_dirs(const struct ms_config *config)
 {
     struct ms_memdb_dirs dirs;

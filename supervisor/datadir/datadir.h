@@ -108,6 +108,13 @@ int datadir_write_used(const struct datadir *datadir, const struct ms_config *co
  */
 int datadir_write_id(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 
+/*
+ * Durably gives the directory a new data id, after its data was replaced. storaged then discards
+ * any state that an earlier run left in --memory-dir. Returns MS_EIO on failure.
+ */
+int datadir_renew_data_id(struct datadir *datadir, const struct ms_config *config,
+                          struct ms_err *err);
+
 /* Removes the memory engine's directories if they are empty. All workers must have exited. */
 void datadir_remove_memory_dirs(const struct ms_config *config);
 

@@ -168,6 +168,16 @@ class Members(Case):
 
     def test_force_new_cluster(self):
         self.force_new_cluster("--wal-dir=logs")
+        self.assertEqual(len(os.listdir(f"{self.dir}/logs")), 3)
+
+    def test_a_forced_cluster_does_not_reuse_the_state_in_memory(self):
+        node = self.start("a", self.listing("a"))
+        before = self.header("a")
+        self.kill(node)
+        self.start("a", "--force-new-cluster", "--log-file=log")
+        self.assertNotEqual(self.header("a")["cluster_id"], before["cluster_id"])
+        with open(f"{self.dir}/log", encoding="utf-8") as log:
+            self.assertIn("engine=rebuilt", log.read())
 
     @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "this build does not include RocksDB")
     def test_force_new_cluster_on_rocksdb(self):

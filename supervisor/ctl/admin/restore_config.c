@@ -4,9 +4,6 @@
 
 #include "common/config/initial_cluster.h"
 
-/* The peer URL that etcdutl and etcd use by default. */
-#define ETCD_PEER_URL "http://localhost:2380"
-
 /* Options that are passed to the node's configuration parser, and the node's names for them. */
 static const struct {
     enum option_id id;
@@ -45,7 +42,7 @@ static int load_config(const struct arguments *arguments, struct ms_config *conf
     int argc = 3;
 
     if (is_flat && (arguments->given & with_urls) == 0) {
-        argv[argc++] = "--advertise-peer-urls=" ETCD_PEER_URL;
+        argv[argc++] = "--advertise-peer-urls=" MS_ETCD_PEER_URL;
     }
     for (size_t i = 0; i < NODE_OPTION_COUNT; i++) {
         const enum option_id id = node_options[i].id;

@@ -306,6 +306,9 @@ static inline void fixture_change_conf(struct ms_conf_state *conf, const struct 
     if (entry->context.client_urls[0] != '\0') {
         memcpy(member->client_urls, entry->context.client_urls, sizeof(member->client_urls));
     }
+    if (entry->context.name[0] != '\0') {
+        memcpy(member->name, entry->context.name, sizeof(member->name));
+    }
     if (entry->context.data_id != 0) {
         member->data_id = entry->context.data_id;
     }
