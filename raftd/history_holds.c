@@ -69,6 +69,11 @@ void history_holds_tick(struct history_holds *holds, const struct ms_conf_state 
     }
 }
 
+void history_holds_repeat(struct history_holds *holds)
+{
+    holds->sent_at = (struct ms_instant){0};
+}
+
 /*
  * Returns the array element that holds a peer's report. If the peer has none, returns the element
  * that expires first, for reuse.

@@ -62,6 +62,9 @@ void history_holds_init(struct history_holds *holds, node_id self,
 void history_holds_tick(struct history_holds *holds, const struct ms_conf_state *conf,
                         bool is_stalled, struct ms_instant now);
 
+/* Makes the next tick repeat this node's report. Call this function when a peer has connected. */
+void history_holds_repeat(struct history_holds *holds);
+
 /*
  * Records a peer's report of the oldest revision that its readers need. Returns MS_EPROTO if the
  * message is malformed.

@@ -76,3 +76,14 @@ Test(history_holds, only_local_readers_of_a_working_node_are_reported)
     history_holds_tick(&holds, &no_members, true, ms_clock_add_ms(now, HISTORY_HOLDS_REPORT_MS));
     cr_assert_eq(holds.sent_revision, UINT64_MAX);
 }
+
+Test(history_holds, the_report_is_repeated_at_once_for_a_new_connection)
+{
+    ms_metrics_set_history_hold(ms_metrics_slot(page, MS_ROLE_APID, 1), 40);
+    (void)hold_after(HISTORY_HOLDS_REPEAT_MS);
+    (void)hold_after(1);
+    cr_assert_lt(holds.sent_at.ns, now.ns);
+    history_holds_repeat(&holds);
+    (void)hold_after(1);
+    cr_assert_eq(holds.sent_at.ns, now.ns);
+}
