@@ -214,7 +214,7 @@ Test(history, a_paginated_list_on_a_follower_is_not_overtaken)
     wait_reported(follower);
     for (since = ms_clock_now(); ms_clock_elapsed_ms(since, ms_clock_now()) < EXPIRY_MS;) {
         (void)put(0, "/page/2", "changed");
-        cr_assert_eq(list_page(follower, listed), 200);
+        cr_assert_eq(list_page(follower, listed), 200, "%s", response.body);
         pause_ms(20);
     }
     end();
