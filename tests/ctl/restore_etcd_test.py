@@ -149,6 +149,17 @@ class EtcdFiles(Case):
         self.assertGreater(int(response["header"]["revision"]), self.revision + 10**9)
         self.assert_call_fails("compacted", "kv/range", revision=self.revision, **EVERYTHING)
 
+    def test_native_backup_can_keep_its_revision(self):
+        self.source = pathlib.Path(self.dir, "backups")
+        self.source.mkdir()
+        node, = self.start_cluster(1)
+        for value in "old", "new":
+            self.ctl("put", "/a", value)
+        self.ctl("-S", node.socket, "backup", self.source / "backup")
+        self.serve("backup", "--keep-revision")
+        response = self.call("kv/range", key=encode("/a"), revision=2)
+        self.assertEqual((response["header"]["revision"], response["kvs"][0]["value"]), ("3", encode("old")))
+
     def test_all_forms_of_a_source_give_the_same_cluster(self):
         for version in "3.4", "3.5":
             self.unpack(version)
