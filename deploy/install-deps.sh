@@ -9,7 +9,7 @@ set -eu
 
 build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
 liblmdb-dev libsodium-dev libjansson-dev libxxhash-dev libzstd-dev zlib1g-dev libinih-dev
-libsystemd-dev libseccomp-dev libssl-dev libcrypt-dev libcurl4-openssl-dev procps"
+libsystemd-dev libseccomp-dev libssl-dev libcrypt-dev procps"
 [ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
 
 print=false
@@ -22,7 +22,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-python3-etcd3gw" ;;
+libcurl4-openssl-dev python3-etcd3gw" ;;
     bench) packages="$build python3 wrk nghttp2-client" ;;
     fuzz) packages="$build clang libclang-rt-14-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;

@@ -2,8 +2,8 @@
 # Builds a Debian package from an installed tree. Usage: make-deb.sh ROOT VERSION OUTPUT.deb
 #
 # The packaging files are in deploy/debian/. The package depends on the libraries that the program
-# links. Two more are loaded at run time: libcurl is a dependency, and RocksDB is recommended if
-# ROCKSDB_LIBRARY is set in the environment.
+# links. RocksDB is loaded at run time. It is recommended if ROCKSDB_LIBRARY is set in the
+# environment.
 set -eu
 umask 022
 root=$(realpath "$1")

@@ -344,6 +344,11 @@ void audit_records_proposal(const struct store_call *call, const struct store_re
     case MS_COMMAND_COMPACT:
         ms_audit_set_number(&line.record, MS_AUDIT_REVISION, command->revision);
         break;
+    case MS_COMMAND_IMPORT:
+        if (is_success(result)) {
+            ms_audit_set_number(&line.record, MS_AUDIT_REVISION, result->revision);
+        }
+        break;
     case MS_COMMAND_LEASE_GRANT:
         describe_grant(&line, command, result);
         break;

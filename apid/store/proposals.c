@@ -9,6 +9,7 @@
  *   - this member is a follower and has had no result for an election timeout.
  */
 #include "apid/store/private.h"
+#include "common/kv/import.h"
 
 static struct store_proposal *proposal_of(struct inflight_op *inflight)
 {
@@ -70,12 +71,21 @@ static bool list_has_put(const struct ms_op_list *list, uint32_t flags)
     return false;
 }
 
+static bool imports_leases(const struct ms_command *command)
+{
+    struct ms_import import;
+
+    return ms_import_decode(command->body, command->body_bytes, &import) == MS_RESULT_OK &&
+           import.lease_count > 0;
+}
+
 /* Returns true if the proposal could create a lease. */
 static bool grants_lease(const struct store_proposal *proposal)
 {
     enum ms_command_kind kind = proposal->command.kind;
 
     return kind == MS_COMMAND_LEASE_GRANT ||
+           (kind == MS_COMMAND_IMPORT && imports_leases(&proposal->command)) ||
            (kind == MS_COMMAND_OP && has_put(proposal->op, MS_OP_OWN_LEASE));
 }
 
@@ -87,7 +97,7 @@ static bool grows_store(const struct store_proposal *proposal)
 {
     enum ms_command_kind kind = proposal->command.kind;
 
-    return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT ||
+    return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT || kind == MS_COMMAND_IMPORT ||
            (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 

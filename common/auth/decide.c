@@ -268,6 +268,7 @@ static int check_command(struct check *check, const struct ms_command *command)
     case MS_COMMAND_CLUSTER_VERSION:
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_AUTH:
+    case MS_COMMAND_IMPORT:
         break;
     }
     return MS_EPERM;

@@ -25,6 +25,7 @@ static uint32_t version_of_kind(const struct ms_command *command, struct ms_op_t
     case MS_COMMAND_CLUSTER_VERSION:
         return MS_CLUSTER_VERSION_1;
     case MS_COMMAND_STATE_CHECK:
+    case MS_COMMAND_IMPORT:
         return MS_CLUSTER_VERSION_2;
     case MS_COMMAND_AUTH:
         return ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK

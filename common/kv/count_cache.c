@@ -9,6 +9,7 @@
 #include <sodium.h>
 
 #include "common/err.h"
+#include "common/kv/command.h"
 #include "common/kv/incremental_scan.h"
 
 /*
@@ -91,6 +92,15 @@ struct update {
     uint64_t revision; /* the revision up to which changes are replayed, inclusive */
     uint64_t keys;
     size_t cost_bytes;
+    uint64_t compact_revision;
+    /*
+     * A put at which the replay has stopped, because it might have created its key. An imported key
+     * keeps its create revision, which is always below the compact revision (common/kv/import.h).
+     * key_bytes is 0 if the replay has not stopped at such a put.
+     */
+    struct ms_history_pos position;
+    size_t key_bytes;
+    uint8_t key[MS_KEY_BYTES_MAX];
 };
 
 static bool on_change(void *ctx, const struct ms_change *change)
@@ -106,10 +116,42 @@ static bool on_change(void *ctx, const struct ms_change *change)
             update->keys--;
         } else if (kv->create_revision == kv->mod_revision) {
             update->keys++;
+        } else if (kv->create_revision < update->compact_revision) {
+            update->position = (struct ms_history_pos){kv->mod_revision, kv->sub};
+            update->key_bytes = kv->key_bytes;
+            memcpy(update->key, kv->key, kv->key_bytes);
         }
     }
     update->cost_bytes += MS_KEY_COST_BYTES + kv->key_bytes + kv->value_bytes;
-    return update->cost_bytes <= HISTORY_BYTES_MAX;
+    return update->cost_bytes <= HISTORY_BYTES_MAX && update->key_bytes == 0;
+}
+
+static int replay(const struct ms_kv_reader *reader, struct ms_history_pos from,
+                  struct update *update)
+{
+    struct ms_store_meta meta;
+    struct ms_kv before;
+    int rc = reader->meta(reader->ctx, &meta);
+
+    while (rc == MS_OK && update->cost_bytes <= HISTORY_BYTES_MAX) {
+        update->compact_revision = meta.compact_revision;
+        update->key_bytes = 0;
+        rc = reader->history(reader->ctx, &from, on_change, update);
+        if (rc != MS_OK || update->key_bytes == 0) {
+            break;
+        }
+        from = update->position;
+        from.sub++;
+        rc = from.revision > meta.compact_revision
+                 ? reader->get(reader->ctx, update->key, update->key_bytes, from.revision - 1,
+                               &before)
+                 : MS_ECOMPACTED;
+        if (rc == MS_ENOENT) {
+            update->keys++;
+            rc = MS_OK;
+        }
+    }
+    return rc;
 }
 
 int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_range *range,
@@ -117,10 +159,10 @@ int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_ran
 {
     const struct ms_history_pos from = {.revision = earlier->revision + 1};
     struct update update = {.range = range, .revision = revision, .keys = earlier->keys};
-    int rc = earlier->revision < revision ? reader->history(reader->ctx, &from, on_change, &update)
-                                          : MS_OK;
+    int rc = earlier->revision < revision ? replay(reader, from, &update) : MS_OK;
 
-    if (rc == MS_ECOMPACTED || update.cost_bytes > HISTORY_BYTES_MAX) {
+    /* MS_EAGAIN means that the lookups have used up the time of one step of the read. */
+    if (rc == MS_ECOMPACTED || rc == MS_EAGAIN || update.cost_bytes > HISTORY_BYTES_MAX) {
         return MS_ENOENT;
     }
     if (rc == MS_OK) {

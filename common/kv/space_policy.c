@@ -26,5 +26,6 @@ bool ms_command_grows_store(const uint8_t *data, size_t len_bytes)
 
     return ms_command_decode(data, len_bytes, &command) != MS_OK ||
            command.kind == MS_COMMAND_PUT || command.kind == MS_COMMAND_LEASE_GRANT ||
+           command.kind == MS_COMMAND_IMPORT ||
            (command.kind == MS_COMMAND_OP && has_put(&command));
 }

@@ -219,6 +219,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     switch (step->command->kind) {
     case MS_COMMAND_PUT:
     case MS_COMMAND_LEASE_GRANT:
+    case MS_COMMAND_IMPORT:
         grows_store = true;
         break;
     case MS_COMMAND_OP:

@@ -124,7 +124,7 @@ static int checkpoint(struct apply_step *step)
         ms_command_checkpoint(step->command, i, &at);
         lease = lease_table_find(apply->lease_table, at.lease);
         if (lease != NULL && lease->renewal_index == at.renewal_index &&
-            at.remaining_s <= lease->ttl_s) {
+            at.remaining_s <= lease_table_lifetime_s(lease)) {
             rc = lease_table_checkpoint(apply->lease_table, apply->engine, at.lease, at.remaining_s,
                                         step->err);
         }
@@ -151,6 +151,7 @@ int apply_lease_command(struct apply_step *step)
     case MS_COMMAND_STATE_CHECK:
     case MS_COMMAND_CLUSTER_VERSION:
     case MS_COMMAND_AUTH:
+    case MS_COMMAND_IMPORT:
         break;
     }
     step->outcome.code = MS_RESULT_INVALID;

@@ -163,7 +163,7 @@ int lease_table_decode_record(const uint8_t *name, size_t name_bytes, const uint
                           .renewal_index = ms_le_get_u64(value + 24),
                           .is_key_owned = value[1] != 0};
     if (out->node.id == 0 || out->ttl_s == 0 || out->ttl_s > MS_LEASE_TTL_MAX_S ||
-        out->remaining_s > out->ttl_s) {
+        out->remaining_s > MS_LEASE_TTL_MAX_S) {
         return ms_err_set(err, MS_ECORRUPT, 0, "a lease record has an invalid id or TTL");
     }
     return MS_OK;
@@ -234,12 +234,25 @@ int lease_table_renew(struct lease_table *lease_table, struct engine *engine, ui
     return store(lease_table, engine, lease, err);
 }
 
+int lease_table_replace(struct lease_table *lease_table, struct engine *engine,
+                        const struct lease *wanted, struct ms_err *err)
+{
+    struct lease *lease = find(lease_table, wanted->node.id);
+
+    assert(lease != NULL);
+    lease->ttl_s = wanted->ttl_s;
+    lease->remaining_s = wanted->remaining_s;
+    lease->renewal_index = wanted->renewal_index;
+    lease->is_key_owned = wanted->is_key_owned;
+    return store(lease_table, engine, lease, err);
+}
+
 int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,
                            uint64_t remaining_s, struct ms_err *err)
 {
     struct lease *lease = find(lease_table, id);
 
-    assert(lease != NULL && remaining_s <= lease->ttl_s);
+    assert(lease != NULL && remaining_s <= lease_table_lifetime_s(lease));
     lease->remaining_s = remaining_s;
     return store(lease_table, engine, lease, err);
 }

@@ -60,7 +60,10 @@ struct lease_writer {
 struct lease {
     struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
-    /* remaining time that the last lease checkpoint recorded; 0 means the full TTL */
+    /*
+     * remaining time that the last lease checkpoint recorded; 0 means the full TTL. It exceeds the
+     * TTL while an import holds the lease (common/kv/import.h).
+     */
     uint64_t remaining_s;
     raft_index renewal_index; /* log index of the grant or the last renewal */
     /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
@@ -71,6 +74,12 @@ struct lease {
      */
     struct lease_writer writer;
 };
+
+/* Returns the longest time for which a lease can live without another renewal. */
+static inline uint64_t lease_table_lifetime_s(const struct lease *lease)
+{
+    return lease->remaining_s > lease->ttl_s ? lease->remaining_s : lease->ttl_s;
+}
 
 struct lease_table;
 
@@ -140,6 +149,10 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
 /* Resets an existing lease to its full TTL and records the log index of the renewal. */
 int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id,
                       raft_index renewal_index, struct ms_err *err);
+
+/* Replaces the stored fields of the existing lease that has the id of `wanted`. Its keys stay. */
+int lease_table_replace(struct lease_table *lease_table, struct engine *engine,
+                        const struct lease *wanted, struct ms_err *err);
 
 /* Records the remaining time of an existing lease. */
 int lease_table_checkpoint(struct lease_table *lease_table, struct engine *engine, uint64_t id,

@@ -105,10 +105,12 @@ const struct ctl_command ctl_commands[] = {
     {{"import", NULL, 0, 1, "import [FILE | --from URLS]",
       .options = OPTIONS_DATA | OPTIONS_MIRROR},
      "load an export, or migrate from a running etcd",
-     "With --from, copies all keys and their leases, then follows the source's changes\nand "
-     "prints \"equal\" whenever the target has caught up. On SIGINT or SIGTERM,\napplies the "
-     "remaining changes, compares every key, and prints \"verified\".\nRevision numbers are "
-     "not preserved.\n  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
+     "With --from, copies all keys, leases, users and roles, then follows the source's\n"
+     "changes and prints \"equal\" whenever the target has caught up. On SIGINT or\n"
+     "SIGTERM, applies the remaining changes, compares every key, enables\n"
+     "authentication if the source has it enabled, and prints \"verified\". The\n"
+     "target's revision moves above the source's, and its history is compacted.\n"
+     "  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
      .run_data = ctl_import},
     {{"user", "add", 1, 1, "user add NAME[:PASSWORD]", PASSWORD_OPTIONS | OPTION(NO_PASSWORD),
       .takes_new_user = true},

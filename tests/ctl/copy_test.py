@@ -71,8 +71,9 @@ class Copies(NodeCase):
         target, = self.start_cluster(1)
         self.ctl("import", stdin=as_export([("/k/1", "other"), ("/k/extra", ""), ("/outside", "")]))
         self.ctl(*args, status=CONDITION)
-        with proxy(target, False, None) as url:
+        with proxy(target, False, None, "/metastorepb.Migration/Import", skip=1) as url:
             self.assertEqual(self.raw(*args, "--replace", "-e", url), "verified")
+        self.assertIn("comparing all keys again", self.stderr)
         self.assertEqual(self.content(), self.content("/k/", "-e", self.node.url) + [{"key": "/outside", "value": ""}])
 
     def test_foreign_write_to_the_target_is_detected_and_preserved(self):

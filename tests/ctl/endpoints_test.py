@@ -1,6 +1,6 @@
 """Tests of connecting to nodes: TLS, dead or hung nodes, loss of the leader, and lost responses."""
 from fixture import CONDITION, CTL, DEAD_URL, UNAVAILABLE, UNKNOWN, Case, until
-from proxy import proxy
+from proxy import grpc_error, proxy
 
 
 class Endpoints(Case):
@@ -8,9 +8,9 @@ class Endpoints(Case):
         node, = self.start_cluster(1)
         for version, (forward, response, status) in enumerate([
             (True, None, UNKNOWN),
-            (True, b'{"code":14,"message":"etcdserver: request timed out"}', UNKNOWN),
-            (True, b"<h1>Bad gateway</h1>", UNKNOWN),
-            (False, b'{"code":14,"message":"etcdserver: no leader"}', 0),
+            (True, grpc_error(14, "etcdserver: request timed out"), UNKNOWN),
+            (True, {":status": "502"}, UNKNOWN),
+            (False, grpc_error(14, "etcdserver:%20no leader"), 0),
         ], 1):
             with proxy(node, forward, response) as url:
                 self.ctl("put", "k", "v", "-e", f"{DEAD_URL},{url},{node.url}", status=status)

@@ -107,11 +107,12 @@ class Case(unittest.TestCase):
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)
         return nodes
 
-    def start_etcd(self):
-        url, peer = (f"http://127.0.0.1:{port}" for port in free_ports(2))
+    def start_etcd(self, *options, scheme="http"):
+        url, peer = (f"{scheme}://127.0.0.1:{port}" for scheme, port in zip([scheme, "http"], free_ports(2)))
         self.start_server("etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
                           f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", "--bcrypt-cost=4",
-                          f"--initial-cluster=default={peer}", "--heartbeat-interval=10", "--election-timeout=100")
+                          f"--initial-cluster=default={peer}", "--heartbeat-interval=10", "--election-timeout=100",
+                          *options)
         return url
 
     def freeze(self, node):

@@ -81,6 +81,3 @@ class Help(Case):
     def test_server_ignores_client_environment_variables(self):
         self.env.update(dict.fromkeys(re.findall(r"METASTORE_\w+", self.ctl("import", "--help")), "x"))
         self.start_cluster(1)
-
-    def test_workers_do_not_load_libcurl(self):
-        self.assertNotIn("libcurl", self.execute("ldd", NODE))

@@ -15,27 +15,44 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_line(struct bytes line)
+static void read_response(struct bytes encoded)
 {
+    struct message message = {0};
     struct records records = {0};
-    struct record record;
     struct key_range range;
     struct ms_err err;
     json_t *response;
-    uint64_t ttl_s;
 
-    if (message_parse(line, &response, &err) == MS_OK) {
-        (void)records_decode(&records, response, &err);
+    if (message_decode(&message, &v3_range_response_type, encoded, &err) == MS_OK) {
+        (void)records_of_range(&records, message.fields, &err);
+    }
+    if (message_decode(&message, &v3_txn_response_type, encoded, &err) == MS_OK) {
+        response = message_to_json(&message);
         (void)records_decode(&records, message_txn_result(response, 0, "response_range"), &err);
-        records_fini(&records);
+        json_decref(response);
+    }
+    if (message_decode(&message, &v3_auth_role_get_response_type, encoded, &err) == MS_OK) {
+        response = message_to_json(&message);
         (void)key_range_decode(&range, json_array_get(json_object_get(response, "perm"), 0), &err);
         key_range_fini(&range);
-        (void)message_parse_cancel(response, &err);
-        assert(quote_is_text(bytes_of(err.text)));
         json_decref(response);
-    } else {
-        assert(quote_is_text(bytes_of(err.text)));
     }
+    records_fini(&records);
+    message_fini(&message);
+}
+
+static void read_line(struct bytes line)
+{
+    char text[LINE_BYTES_MAX / 8];
+    struct record record;
+    struct ms_err err;
+    uint64_t ttl_s;
+
+    message_unescape(line, text, sizeof(text));
+    (void)message_status(line.len_bytes % 17, text, &err);
+    assert(quote_is_text(bytes_of(err.text)));
+    (void)message_parse_cancel(line, &err);
+    assert(quote_is_text(bytes_of(err.text)));
     if (record_parse(line, &record, &ttl_s, &err) == MS_OK) {
         record_fini(&record);
     }
@@ -53,6 +70,9 @@ static void read_in_chunks(struct bytes input)
         rc = buffer_add(&buffer,
                         (struct bytes){input.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES},
                         NULL);
+        while (buffer_take_frame(&buffer, &line)) {
+            read_response(line);
+        }
         while (buffer_take_line(&buffer, &line)) {
             read_line(line);
         }
@@ -102,6 +122,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes input = {(const char *)data, size};
     json_t *request;
 
+    read_response(input);
     read_in_chunks(input);
     round_trip_quoting(input);
     round_trip_export(input);

@@ -108,6 +108,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_ROLE_GRANT_PERMISSION, ROOT, "{'name':'x','perm':{'key':<k>}}", "\012\001x\022\003\022\001k",
      NO_ROLE},
     {ID_ROLE_REVOKE_PERMISSION, ROOT, "{'role':'x'}", "\012\001x", NO_ROLE},
+    {ID_IMPORT, ROOT, NULL, "", NULL},
     {ID_HEALTH_CHECK, PUBLIC, NULL, "", NULL},
     {ID_HEALTH_WATCH, PUBLIC, NULL, "", NULL},
     {ID_REFLECT, PUBLIC, NULL, "\072\001*", NULL},

@@ -13,6 +13,7 @@ static const struct v3_file files[] = {
     {"rpc.proto", "etcdserverpb", {"kv.proto", "auth.proto"}},
     {"v3lock.proto", "v3lockpb", {"rpc.proto"}},
     {"v3election.proto", "v3electionpb", {"rpc.proto", "kv.proto"}},
+    {"metastore.proto", "metastorepb", {"rpc.proto", "kv.proto"}},
     {"grpc/health/v1/health.proto", "grpc.health.v1", {NULL}},
     {"grpc/reflection/v1/reflection.proto", "grpc.reflection.v1", {NULL}},
     {"grpc/reflection/v1alpha/reflection.proto",

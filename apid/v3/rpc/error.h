@@ -40,6 +40,7 @@ enum v3_code {
     X(DUPLICATE_KEY, INVALID_ARGUMENT, "etcdserver: duplicate key given in txn request")           \
     X(BAD_SORT, INVALID_ARGUMENT, "etcdserver: invalid sort option")                               \
     X(BAD_COMPARE, INVALID_ARGUMENT, "etcdserver: invalid compare in txn request")                 \
+    X(BAD_IMPORT, INVALID_ARGUMENT, "etcdserver: invalid import request")                          \
     X(KEY_TOO_LONG, INVALID_ARGUMENT, "etcdserver: key is longer than 8192 bytes")                  \
     X(TOO_LARGE, INVALID_ARGUMENT, "etcdserver: request is too large")                             \
     X(RESPONSE_TOO_LARGE, RESOURCE_EXHAUSTED, "etcdserver: response is too large; use a limit")    \

@@ -49,6 +49,9 @@ rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_statu
     v3_auth_role_list, v3_auth_role_delete, v3_auth_role_grant_permission,
     v3_auth_role_revoke_permission;
 
+/* Handler of the Import call (import.c). */
+rpc_handler v3_import;
+
 /* Handlers of the gRPC health checking protocol (health.c). */
 rpc_handler v3_health_check, v3_health_watch;
 

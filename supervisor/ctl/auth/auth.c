@@ -55,10 +55,10 @@ static int print_result(struct command_context *ctx, const char *sentence,
     return MS_OK;
 }
 
-int auth_change(struct command_context *ctx, const char *path, json_t *request,
+int auth_change(struct command_context *ctx, enum v3_call_id method, json_t *request,
                 const char *sentence, const struct bytes *names, struct ms_err *err)
 {
-    const int rc = client_call(&ctx->client, CLIENT_ONCE, path, request, NULL, err);
+    const int rc = client_call(&ctx->client, CLIENT_ONCE, method, request, NULL, err);
 
     return rc == MS_OK ? print_result(ctx, sentence, names, err) : rc;
 }
@@ -68,8 +68,8 @@ int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
     const bool is_user = strcmp(kind, "user") == 0;
     json_t *response = NULL;
     const int rc =
-        client_call(&ctx->client, CLIENT_IDEMPOTENT, is_user ? "auth/user/list" : "auth/role/list",
-                    json_object(), &response, err);
+        client_call(&ctx->client, CLIENT_IDEMPOTENT,
+                    is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &response, err);
     const json_t *names = json_object_get(response, is_user ? "users" : "roles");
 
     for (size_t i = 0; i < json_array_size(names); i++) {
@@ -94,19 +94,20 @@ int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
 
 static int grant_root_role(struct client *client, struct ms_err *err)
 {
-    int rc = client_call(client, CLIENT_IDEMPOTENT, "auth/role/add",
+    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_ADD,
                          json_pack("{ss}", "name", ROOT), NULL, err);
 
     if (rc != MS_OK && rc != MS_EEXIST) {
         return rc;
     }
-    return client_call(client, CLIENT_IDEMPOTENT, "auth/user/grant",
+    return client_call(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE,
                        json_pack("{ss ss}", "user", ROOT, "role", ROOT), NULL, err);
 }
 
 static int enable(struct command_context *ctx, struct ms_err *err)
 {
-    return auth_change(ctx, "auth/enable", json_object(), "Authentication Enabled", NULL, err);
+    return auth_change(ctx, V3_CALL_AUTH_ENABLE, json_object(), "Authentication Enabled", NULL,
+                       err);
 }
 
 int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
@@ -128,14 +129,15 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
 
 int ctl_auth_disable(struct command_context *ctx, struct ms_err *err)
 {
-    return auth_change(ctx, "auth/disable", json_object(), "Authentication Disabled", NULL, err);
+    return auth_change(ctx, V3_CALL_AUTH_DISABLE, json_object(), "Authentication Disabled", NULL,
+                       err);
 }
 
 int ctl_auth_status(struct command_context *ctx, struct ms_err *err)
 {
     json_t *response = NULL;
-    const int rc =
-        client_call(&ctx->client, CLIENT_IDEMPOTENT, "auth/status", json_object(), &response, err);
+    const int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
+                               &response, err);
     const bool is_enabled = message_is(response, "enabled");
     const char *state = is_enabled ? "true" : "false";
     const uint64_t revision = message_get(response, "authRevision");

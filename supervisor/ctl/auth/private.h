@@ -10,11 +10,11 @@
 int auth_check_names(const struct command_context *ctx, size_t count, struct ms_err *err);
 
 /*
- * Sends a change to /v3/<path>, and prints `sentence` if it succeeds. Each % in the sentence stands
+ * Sends a change, and prints `sentence` if it succeeds. Each % in the sentence stands
  * for the next string in `names`, which is quoted if necessary. The JSON format prints the sentence
  * as the member "result". Takes ownership of `request`.
  */
-int auth_change(struct command_context *ctx, const char *path, json_t *request,
+int auth_change(struct command_context *ctx, enum v3_call_id method, json_t *request,
                 const char *sentence, const struct bytes *names, struct ms_err *err);
 
 /*

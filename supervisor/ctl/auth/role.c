@@ -147,7 +147,7 @@ static int print_json(struct output *output, const char *role, const json_t *per
 int auth_show_role(struct command_context *ctx, const char *role, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, "auth/role/get",
+    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
                          json_pack("{ss}", "role", role), &response, err);
     const json_t *permissions = json_object_get(response, "perm");
 
@@ -181,8 +181,8 @@ int ctl_role_add(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/role/add", json_pack("{ss}", "name", name.data), "Role % created",
-                       &name, err);
+    return auth_change(ctx, V3_CALL_ROLE_ADD, json_pack("{ss}", "name", name.data),
+                       "Role % created", &name, err);
 }
 
 int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
@@ -193,7 +193,7 @@ int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/role/delete", json_pack("{ss}", "role", name.data),
+    return auth_change(ctx, V3_CALL_ROLE_DELETE, json_pack("{ss}", "role", name.data),
                        "Role % deleted", &name, err);
 }
 
@@ -245,7 +245,7 @@ int ctl_role_grant_permission(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/role/grant",
+    return auth_change(ctx, V3_CALL_ROLE_GRANT_PERMISSION,
                        json_pack("{ss so}", "name", name.data, "perm",
                                  message_with(keys, "permType", message_number(type))),
                        "Role % updated", &name, err);
@@ -265,7 +265,7 @@ static int revoke_range(struct command_context *ctx, json_t *keys, const struct 
         sentence = "Permission of range [%, <open ended> is revoked from role %";
         names[1] = role;
     }
-    return auth_change(ctx, "auth/role/revoke",
+    return auth_change(ctx, V3_CALL_ROLE_REVOKE_PERMISSION,
                        message_with(json_incref(keys), "role", json_string(role.data)), sentence,
                        names, err);
 }

@@ -18,7 +18,7 @@ int ctl_user_add(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/user/add",
+    return auth_change(ctx, V3_CALL_USER_ADD,
                        json_pack("{ss ss s{sb}}", "name", new.user, "password", new.password,
                                  "options", "no_password",
                                  arguments_has(ctx->arguments, OPTION_NO_PASSWORD)),
@@ -33,7 +33,7 @@ int ctl_user_passwd(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/user/changepw",
+    return auth_change(ctx, V3_CALL_USER_CHANGE_PASSWORD,
                        json_pack("{ss ss}", "name", new.user, "password", new.password),
                        "Password updated", NULL, err);
 }
@@ -46,7 +46,7 @@ int ctl_user_delete(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/user/delete", json_pack("{ss}", "name", name.data),
+    return auth_change(ctx, V3_CALL_USER_DELETE, json_pack("{ss}", "name", name.data),
                        "User % deleted", &name, err);
 }
 
@@ -97,7 +97,7 @@ int ctl_user_get(struct command_context *ctx, struct ms_err *err)
     int rc = auth_check_names(ctx, 1, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, "auth/user/get",
+        rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
                          json_pack("{ss}", "name", name), &response, err);
     }
     if (rc == MS_OK) {
@@ -124,7 +124,7 @@ int ctl_user_grant_role(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/user/grant",
+    return auth_change(ctx, V3_CALL_USER_GRANT_ROLE,
                        json_pack("{ss ss}", "user", operands[0], "role", operands[1]),
                        "Role % is granted to user %", names, err);
 }
@@ -138,7 +138,7 @@ int ctl_user_revoke_role(struct command_context *ctx, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    return auth_change(ctx, "auth/user/revoke",
+    return auth_change(ctx, V3_CALL_USER_REVOKE_ROLE,
                        json_pack("{ss ss}", "name", operands[0], "role", operands[1]),
                        "Role % is revoked from user %", names, err);
 }

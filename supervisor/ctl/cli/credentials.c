@@ -30,7 +30,7 @@ static const struct login_options login_options[] = {
                                "Source password"},
 };
 
-/* Stores a user name or a password in dst. The JSON API can carry only UTF-8 without NUL bytes. */
+/* Stores a user name or a password in dst. Both must be UTF-8 without NUL bytes. */
 static int store(char dst[static CREDENTIALS_TEXT_BYTES], const char *text, size_t len_bytes,
                  struct ms_err *err)
 {

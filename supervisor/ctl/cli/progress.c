@@ -7,6 +7,9 @@
 /* Minimum time between two updates of the progress line. */
 #define INTERVAL_MS 100
 
+/* Minimum time between two lines of progress if standard error is not a terminal. */
+#define LOG_INTERVAL_MS 2000
+
 #define MEGABYTE 1e6
 
 void progress_begin(struct progress *progress)
@@ -14,6 +17,11 @@ void progress_begin(struct progress *progress)
     struct ms_instant now = ms_clock_now();
 
     *progress = (struct progress){.on = isatty(STDERR_FILENO) == 1, .began = now, .shown = now};
+}
+
+void progress_log(struct progress *progress)
+{
+    progress->is_log = !progress->on;
 }
 
 /*
@@ -24,13 +32,21 @@ static bool begin_line(struct progress *progress, double *seconds)
 {
     struct ms_instant now = ms_clock_now();
 
-    if (!progress->on || ms_clock_elapsed_ms(progress->shown, now) < INTERVAL_MS) {
+    if (!(progress->on || progress->is_log) || ms_clock_elapsed_ms(progress->shown, now) <
+                                                   (progress->on ? INTERVAL_MS : LOG_INTERVAL_MS)) {
         return false;
     }
     progress->shown = now;
-    progress->written = true;
+    progress->written = progress->on;
+    (void)fputs(progress->on ? "\r" : "", stderr);
     *seconds = (double)ms_clock_elapsed_ms(progress->began, now) / 1000;
     return true;
+}
+
+static void end_line(const struct progress *progress)
+{
+    (void)fputs(progress->on ? "\033[K" : "\n", stderr);
+    (void)fflush(stderr);
 }
 
 void progress_show(struct progress *progress, const char *what, uint64_t done_bytes,
@@ -42,28 +58,34 @@ void progress_show(struct progress *progress, const char *what, uint64_t done_by
         return;
     }
     if (total_bytes == 0) {
-        (void)fprintf(stderr, "\r%s, %.0f s\033[K", what, seconds);
+        (void)fprintf(stderr, "%s, %.0f s", what, seconds);
     } else {
-        (void)fprintf(stderr, "\r%s, %3.0f %% of %.1f MB, %.0f MB/s\033[K", what,
+        (void)fprintf(stderr, "%s, %3.0f %% of %.1f MB, %.0f MB/s", what,
                       100 * (double)done_bytes / (double)total_bytes,
                       (double)total_bytes / MEGABYTE, (double)done_bytes / MEGABYTE / seconds);
     }
-    (void)fflush(stderr);
+    end_line(progress);
 }
 
-void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total)
+void progress_show_count(struct progress *progress, const char *what, uint64_t done, uint64_t total,
+                         const char *unit)
 {
     double seconds;
 
     if (!begin_line(progress, &seconds)) {
         return;
     }
-    (void)fprintf(stderr, "\r%s, %" PRIu64, what, done);
+    (void)fprintf(stderr, "%s, %" PRIu64, what, done);
     if (total != 0) {
         (void)fprintf(stderr, " of %" PRIu64, total);
     }
-    (void)fprintf(stderr, " keys, %.0f s\033[K", seconds);
-    (void)fflush(stderr);
+    (void)fprintf(stderr, " %s, %.0f s", unit, seconds);
+    end_line(progress);
+}
+
+void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total)
+{
+    progress_show_count(progress, what, done, total, "keys");
 }
 
 void progress_end(struct progress *progress)

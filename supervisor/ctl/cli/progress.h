@@ -2,7 +2,7 @@
  * Shows the progress of a long operation on the terminal.
  *
  * A single line on standard error is rewritten in place and erased at the end. Nothing is written
- * if standard error is not a terminal.
+ * if standard error is not a terminal, unless progress_log() is called.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
 #define METASTORE_SUPERVISOR_CTL_CLI_PROGRESS_H
@@ -15,6 +15,7 @@
 /* State of the progress line. The fields are private. */
 struct progress {
     bool on;
+    bool is_log;
     bool written;
     struct ms_instant began;
     struct ms_instant shown;
@@ -22,6 +23,9 @@ struct progress {
 
 /* Initializes progress and starts its timer. */
 void progress_begin(struct progress *progress);
+
+/* If standard error is not a terminal, writes a line of progress every few seconds from now on. */
+void progress_log(struct progress *progress);
 
 /*
  * Shows the label `what` with the percentage done and the throughput. If total_bytes is 0, shows
@@ -32,6 +36,10 @@ void progress_show(struct progress *progress, const char *what, uint64_t done_by
 
 /* Like progress_show(), but counts keys. total is 0 if unknown. */
 void progress_show_keys(struct progress *progress, const char *what, uint64_t done, uint64_t total);
+
+/* Like progress_show_keys(), for any unit. */
+void progress_show_count(struct progress *progress, const char *what, uint64_t done, uint64_t total,
+                         const char *unit);
 
 /* Erases the progress line. */
 void progress_end(struct progress *progress);

@@ -7,12 +7,23 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/be.h"
 
 #define READ_BYTES 65536
 
 struct bytes bytes_of(const char *text)
 {
     return text != NULL ? (struct bytes){text, strlen(text)} : (struct bytes){"", 0};
+}
+
+struct bytes bytes_of_span(struct v3_span span)
+{
+    return (struct bytes){span.data != NULL ? (const char *)span.data : "", span.len_bytes};
+}
+
+struct v3_span bytes_to_span(struct bytes bytes)
+{
+    return (struct v3_span){(const uint8_t *)bytes.data, bytes.len_bytes};
 }
 
 int bytes_compare(struct bytes left, struct bytes right)
@@ -23,7 +34,7 @@ int bytes_compare(struct bytes left, struct bytes right)
                       : (left.len_bytes > right.len_bytes) - (left.len_bytes < right.len_bytes);
 }
 
-int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
+int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms_err *err)
 {
     if (buffer->taken > 0) {
         buffer->end -= buffer->taken;
@@ -31,17 +42,28 @@ int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
         memmove(buffer->data, buffer->data + buffer->taken, buffer->end);
         buffer->taken = 0;
     }
-    if (more.len_bytes > buffer->limit_bytes - buffer->end) {
+    if (len_bytes > buffer->limit_bytes - buffer->end) {
         return ms_err_set(err, MS_ERANGE, 0, "input exceeds the limit of %zu bytes",
                           buffer->limit_bytes);
     }
-    if (MS_ARRAY_RESERVE(&buffer->data, &buffer->capacity_bytes,
-                         buffer->end + more.len_bytes + 1) != MS_OK) {
+    if (MS_ARRAY_RESERVE(&buffer->data, &buffer->capacity_bytes, buffer->end + len_bytes + 1) !=
+        MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
-    memcpy(buffer->data + buffer->end, more.data, more.len_bytes);
-    buffer->end += more.len_bytes;
+    *out = buffer->data + buffer->end;
+    buffer->end += len_bytes;
     return MS_OK;
+}
+
+int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err)
+{
+    char *dst = NULL;
+    const int rc = buffer_extend(buffer, more.len_bytes, &dst, err);
+
+    if (dst != NULL) {
+        memcpy(dst, more.data, more.len_bytes);
+    }
+    return rc;
 }
 
 int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *err)
@@ -73,14 +95,42 @@ bool buffer_take_line(struct buffer *buffer, struct bytes *line)
     return true;
 }
 
+bool buffer_take_frame(struct buffer *buffer, struct bytes *message)
+{
+    const struct bytes rest = buffer_peek(buffer);
+    size_t len_bytes;
+
+    if (rest.len_bytes < BUFFER_FRAME_BYTES || rest.data[0] != 0) {
+        return false;
+    }
+    len_bytes = ms_be_get_u32((const uint8_t *)rest.data + 1);
+    if (len_bytes > rest.len_bytes - BUFFER_FRAME_BYTES) {
+        return false;
+    }
+    (void)buffer_take(buffer, BUFFER_FRAME_BYTES);
+    *message = buffer_take(buffer, len_bytes);
+    return true;
+}
+
+struct bytes buffer_peek(const struct buffer *buffer)
+{
+    return (struct bytes){buffer->data != NULL ? buffer->data + buffer->taken : "",
+                          buffer->end - buffer->taken};
+}
+
+struct bytes buffer_take(struct buffer *buffer, size_t max_bytes)
+{
+    struct bytes part = buffer_peek(buffer);
+
+    part.len_bytes = MIN(part.len_bytes, max_bytes);
+    buffer->taken += part.len_bytes;
+    buffer->searched = MAX(buffer->searched, buffer->taken);
+    return part;
+}
+
 struct bytes buffer_take_rest(struct buffer *buffer)
 {
-    const struct bytes rest = {buffer->data != NULL ? buffer->data + buffer->taken : "",
-                               buffer->end - buffer->taken};
-
-    buffer->taken = buffer->end;
-    buffer->searched = buffer->end;
-    return rest;
+    return buffer_take(buffer, SIZE_MAX);
 }
 
 void buffer_fini(struct buffer *buffer)

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include "common/err.h"
+#include "common/v3/messages.h"
 
 /* A borrowed byte string. data is never NULL. */
 struct bytes {
@@ -18,6 +19,12 @@ struct bytes {
 
 /* Returns the bytes of a C string, without its terminator. NULL yields an empty string. */
 struct bytes bytes_of(const char *text);
+
+/* Returns a field of an API message as a byte string. */
+struct bytes bytes_of_span(struct v3_span span);
+
+/* Returns a byte string as a field of an API message. */
+struct v3_span bytes_to_span(struct bytes bytes);
 
 /* Compares two byte strings in key order. The result has the same sign convention as memcmp(). */
 int bytes_compare(struct bytes left, struct bytes right);
@@ -39,6 +46,9 @@ struct buffer {
  */
 int buffer_add(struct buffer *buffer, struct bytes more, struct ms_err *err);
 
+/* Like buffer_add(), but only makes space. The caller must write len_bytes bytes at *out. */
+int buffer_extend(struct buffer *buffer, size_t len_bytes, char **out, struct ms_err *err);
+
 /*
  * Appends the result of one read() from fd, and sets *is_at_end at end of file. Returns MS_EIO or
  * an error from buffer_add().
@@ -50,6 +60,21 @@ int buffer_read(struct buffer *buffer, int fd, bool *is_at_end, struct ms_err *e
  * complete line.
  */
 bool buffer_take_line(struct buffer *buffer, struct bytes *line);
+
+/* Size of the prefix of a gRPC message: a compression flag, and the big-endian length. */
+#define BUFFER_FRAME_BYTES 5
+
+/*
+ * Consumes the next complete gRPC message and returns it without its prefix. Returns false if there
+ * is no complete message, or if the message is compressed.
+ */
+bool buffer_take_frame(struct buffer *buffer, struct bytes *message);
+
+/* Returns the remaining bytes without consuming them. */
+struct bytes buffer_peek(const struct buffer *buffer);
+
+/* Consumes and returns up to max_bytes bytes. */
+struct bytes buffer_take(struct buffer *buffer, size_t max_bytes);
 
 /* Consumes and returns all remaining bytes. */
 struct bytes buffer_take_rest(struct buffer *buffer);

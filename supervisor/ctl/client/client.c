@@ -1,7 +1,7 @@
 #include "supervisor/ctl/client/client.h"
 
+#include <assert.h>
 #include <errno.h>
-#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/config/listen_urls.h"
 #include "common/config/options.h"
-#include "supervisor/ctl/client/message.h"
+#include "common/config/peer_url.h"
+#include "common/utf8.h"
 
 /*
  * Initial timeout for one attempt on one endpoint. The timeout doubles each time all endpoints have
@@ -21,19 +21,14 @@
 #define FIRST_ATTEMPT_MS 1000
 
 #define ROUND_PAUSE_MS 50
-#define PATH_BYTES_MAX 64
 
 /* Maximum number of times that a call is sent to one node while the node rejects the token. */
 #define TOKEN_ATTEMPTS_MAX 3
 
-/* A cheap linearizable read of the key "health", which etcdctl also uses for its health check. */
-#define PROBE "{\"key\":\"aGVhbHRo\",\"count_only\":true}"
-
 struct call {
     enum client_call kind;
-    const char *path;
-    const char *body;
-    bool is_stream;
+    enum v3_call_id method;
+    const void *request;
 };
 
 /* ---- time ------------------------------------------------------------------------------------ */
@@ -53,14 +48,23 @@ static struct ms_instant within(uint64_t delay_ms, struct ms_instant limit)
     return client_earlier(ms_clock_add_ms(ms_clock_now(), delay_ms), limit);
 }
 
+struct connection_wait client_wait(const struct client *client, struct ms_instant until)
+{
+    return (struct connection_wait){
+        .until = until, .interrupt_fd = client->interrupt_fd, .ticker = client->ticker};
+}
+
 int client_pause(const struct client *client, struct ms_instant until, struct ms_err *err)
 {
     struct pollfd interrupt = {.fd = client->interrupt_fd, .events = POLLIN};
 
     while (!client_has_passed(until)) {
         const uint64_t left_ms = ms_clock_elapsed_ms(ms_clock_now(), until) + 1;
-        const int ready = poll(&interrupt, 1, (int)MIN(left_ms, INT_MAX));
+        const int ready = poll(&interrupt, 1, (int)MIN(left_ms, CONNECTION_TICK_MS));
 
+        if (client->ticker.tick != NULL) {
+            client->ticker.tick(client->ticker.ctx);
+        }
         if (ready > 0) {
             return ms_err_set(err, MS_EINTR, 0, "interrupted");
         }
@@ -98,7 +102,7 @@ static int add_socket_endpoint(struct client *client, const char *text, struct m
 /* Parses and adds the endpoint at text, which ends at a comma or at the end of the string. */
 static int add_endpoint(struct client *client, const char *text, struct ms_err *err)
 {
-    const struct http_client_tls *tls = &client->options.tls;
+    const struct connection_tls *tls = &client->options.tls;
     const bool is_http = strncmp(text, "http://", strlen("http://")) == 0;
     const bool is_https = strncmp(text, "https://", strlen("https://")) == 0;
     const bool has_tls = is_https || (!is_http && (tls->cacert != NULL || tls->cert != NULL));
@@ -141,114 +145,116 @@ int client_init(struct client *client, const struct client_options *options, str
     for (const char *at = options->endpoints; rc == MS_OK && (at = strchr(at, ',')) != NULL;) {
         rc = add_endpoint(client, ++at, err);
     }
-    return rc == MS_OK ? http_client_create(&options->tls, &client->http, err) : rc;
+    return rc == MS_OK ? grpc_channel_create(&options->tls, &client->channel, err) : rc;
 }
 
 void client_fini(struct client *client)
 {
-    http_client_destroy(client->http);
-    free(client->authorization);
+    message_fini(&client->response);
+    grpc_end(client->last_call);
+    grpc_channel_destroy(client->channel);
+    free(client->token);
 }
 
 /* ---- requests to one node -------------------------------------------------------------------- */
 
-static int begin(const struct client *client, struct http_client *http, const struct call *call,
-                 struct ms_err *err)
+static struct grpc_request request_of(const struct client *client, const struct call *call)
 {
-    char url[MS_CLIENT_URLS_BYTES + PATH_BYTES_MAX];
-    const char *endpoint = client->endpoints[client->current];
-    struct ms_peer_url socket;
-    const bool is_socket =
-        ms_url_is_unix(endpoint) && ms_peer_url_parse(endpoint, strlen(endpoint), &socket) == MS_OK;
-    char base[MS_PEER_URL_BYTES];
-    char timeout[48] = "Grpc-Timeout:";
-    const char *const headers[] = {
-        "Content-Type: application/json",
-        /* Suppress the Expect header. libcurl omits any header that is given without a value. */
-        "Expect:",
-        call->kind == CLIENT_LOCAL ? "hasleader:" : "hasleader: true",
-        timeout,
-        client->authorization,
-        NULL,
-    };
-    const struct http_client_request request = {.url = url,
-                                                .socket_path = is_socket ? socket.path : NULL,
-                                                .headers = headers,
-                                                .body = call->body,
-                                                .is_stream = call->is_stream};
+    /*
+     * Override the server's request timeout, so that a long read can finish. The value is slightly
+     * longer than the client's own timeout, so the client times out first.
+     */
+    const uint64_t timeout_s = client->options.timeout_ms / 1000 + 2;
 
-    if (strcmp(call->path, "kv/range") == 0) {
-        /*
-         * Override the server's request timeout, so that a long read can finish. The value is
-         * slightly longer than the client's own timeout, so the client times out first.
-         */
-        (void)snprintf(timeout, sizeof(timeout), "Grpc-Timeout: %lluS",
-                       (unsigned long long)client->options.timeout_ms / 1000 + 2);
-    }
-    if (is_socket) {
-        socket.port = 1; /* libcurl ignores the port, but rejects port 0. */
-        ms_listen_url_with_host(&socket, socket.host, base);
-    }
-    (void)snprintf(url, sizeof(url), "%s/v3/%s", is_socket ? base : endpoint, call->path);
-    return http_client_begin(http, &request, err);
+    return (struct grpc_request){.method = call->method,
+                                 .message = call->request,
+                                 .token = client->token,
+                                 .timeout_s = call->method == V3_CALL_RANGE ? timeout_s : 0,
+                                 .needs_leader = call->kind != CLIENT_LOCAL,
+                                 .stays_open = call->method == V3_CALL_WATCH};
+}
+
+/* Waits for a call's response and decodes it into client->response. */
+static int receive(struct client *client, struct grpc_call *call, enum v3_call_id method,
+                   const struct connection_wait *wait, struct ms_err *err)
+{
+    struct bytes encoded;
+    const int rc = grpc_receive(call, wait, &encoded, err);
+
+    return rc == MS_OK ? message_decode(&client->response, v3_calls[method].response, encoded, err)
+                       : rc;
 }
 
 /*
- * Sends one request and parses its response. Returns MS_EUNAVAILABLE if the request may be retried.
- * Returns MS_ETIMEDOUT if the outcome is unknown and the request must not be retried.
+ * Sends one request and decodes its response. Returns MS_EUNAVAILABLE if the request may be
+ * retried. Returns MS_ETIMEDOUT if the outcome is unknown and the request must not be retried.
  */
 static int exchange(struct client *client, const struct call *call, struct ms_instant until,
-                    json_t **response, struct ms_err *err)
+                    struct ms_err *err)
 {
-    struct bytes text;
-    int rc = begin(client, client->http, call, err);
+    const struct connection_wait wait = client_wait(client, until);
+    const struct grpc_request request = request_of(client, call);
+    struct grpc_call *started = NULL;
+    bool was_sent = false;
+    int rc = grpc_connect(client->channel, client->endpoints[client->current], &wait, err);
 
     if (rc == MS_OK) {
-        rc = http_client_receive(client->http, until, client->interrupt_fd, &text, err);
+        rc = grpc_begin(client->channel, &request, &started, err);
     }
     if (rc == MS_OK) {
-        rc = message_parse(text, response, err);
+        rc = receive(client, started, call->method, &wait, err);
+        was_sent = grpc_was_sent(started);
+    }
+    grpc_end(client->last_call);
+    client->last_call = rc == MS_OK ? started : NULL;
+    if (rc != MS_OK) {
+        grpc_end(started);
     }
     client->has_reached_node |= rc != MS_EUNAVAILABLE;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
-        return call->kind == CLIENT_ONCE && http_client_was_sent(client->http) ? MS_ETIMEDOUT
-                                                                               : MS_EUNAVAILABLE;
+        /* The node may be unreachable, so the next call must not reuse the connection. */
+        grpc_disconnect(client->channel);
+        return call->kind == CLIENT_ONCE && was_sent ? MS_ETIMEDOUT : MS_EUNAVAILABLE;
     }
     return rc == MS_EDROPPED ? MS_EUNAVAILABLE : rc;
+}
+
+static int keep_token(struct client *client, struct ms_err *err)
+{
+    const struct v3_authenticate_response *response = client->response.fields;
+    const struct bytes token = bytes_of_span(response->token);
+
+    client->token = strndup(token.data, token.len_bytes);
+    if (client->token == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    return token.len_bytes > 0 && strpbrk(client->token, "\r\n") == NULL
+               ? MS_OK
+               : ms_err_set(err, MS_EPROTO, 0, "the login response contains no valid token");
 }
 
 /* Gets a new token. If authentication is disabled, the client continues without a token. */
 static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
                   struct ms_err *err)
 {
-    json_t *request =
-        json_pack("{ss ss}", "name", client->options.user, "password", client->options.password);
-    char *body = json_dumps(request, JSON_COMPACT);
-    const struct call call = {.kind = kind, .path = "auth/authenticate", .body = body};
-    json_t *response = NULL;
-    const char *token;
+    const struct v3_authenticate_request request = {.name = v3_text(client->options.user),
+                                                    .password = v3_text(client->options.password)};
+    const struct call call = {.kind = kind, .method = V3_CALL_AUTHENTICATE, .request = &request};
     int rc;
 
-    free(client->authorization);
-    client->authorization = NULL;
-    rc = body != NULL
-             ? exchange(client, &call, until, &response, err)
+    free(client->token);
+    client->token = NULL;
+    rc = ms_utf8_is_valid(request.name.data, request.name.len_bytes) &&
+                 ms_utf8_is_valid(request.password.data, request.password.len_bytes)
+             ? exchange(client, &call, until, err)
              : ms_err_set(err, MS_EUSAGE, 0, "the user name and password must be valid UTF-8");
-    token = json_string_value(json_object_get(response, "token"));
-    if (rc == MS_OK && (token == NULL || strpbrk(token, "\r\n") != NULL)) {
-        rc = ms_err_set(err, MS_EPROTO, 0, "the login response contains no valid token");
-    }
-    if (rc == MS_OK && asprintf(&client->authorization, "Authorization: %s", token) < 0) {
-        client->authorization = NULL;
-        rc = ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    if (rc == MS_OK) {
+        rc = keep_token(client, err);
     }
     if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
         rc = MS_OK;
     }
     client->needs_login = rc != MS_OK;
-    json_decref(response);
-    free(body);
-    json_decref(request);
     return rc;
 }
 
@@ -261,8 +267,7 @@ bool client_handle_denial(struct client *client, struct ms_err *err)
         }
         return false;
     }
-    client->needs_login |=
-        client->authorization == NULL || !message_error_has(err, "permission denied");
+    client->needs_login |= client->token == NULL || !message_error_has(err, "permission denied");
     return client->needs_login;
 }
 
@@ -271,7 +276,7 @@ bool client_handle_denial(struct client *client, struct ms_err *err)
  * expired, logs in and sends the call again.
  */
 static int call_node(struct client *client, const struct call *call, struct ms_instant until,
-                     json_t **response, struct ms_err *err)
+                     struct ms_err *err)
 {
     const enum client_call login_kind = call->kind == CLIENT_ONCE ? CLIENT_IDEMPOTENT : call->kind;
     unsigned attempts = 0;
@@ -280,7 +285,7 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
     do {
         rc = client->needs_login ? log_in(client, login_kind, until, err) : MS_OK;
         if (rc == MS_OK) {
-            rc = exchange(client, call, until, response, err);
+            rc = exchange(client, call, until, err);
         }
     } while (rc == MS_EPERM && client_handle_denial(client, err) &&
              ++attempts < TOKEN_ATTEMPTS_MAX);
@@ -289,26 +294,25 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
 }
 
 /*
- * Returns the linearizable read that checks a node. A user may not be allowed to read the key that
- * PROBE names, but every user may list the members.
+ * Returns the linearizable read that checks a node. It reads the key "health", as etcdctl's health
+ * check does. A user may not be allowed to read that key, but every user may list the members.
  */
 static const struct call *probe_of(const struct client *client)
 {
-    static const struct call read = {.kind = CLIENT_IDEMPOTENT, .path = "kv/range", .body = PROBE};
-    static const struct call list = {.kind = CLIENT_IDEMPOTENT,
-                                     .path = "cluster/member/list",
-                                     .body = "{\"linearizable\":true}"};
+    static const struct v3_range_request range = {.key = {(const uint8_t *)"health", 6},
+                                                  .count_only = true};
+    static const struct v3_member_list_request members = {.linearizable = true};
+    static const struct call read = {CLIENT_IDEMPOTENT, V3_CALL_RANGE, &range};
+    static const struct call list = {CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &members};
 
     return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
 }
 
 static int verify_endpoint(struct client *client, struct ms_instant until, struct ms_err *err)
 {
-    json_t *response = NULL;
-    int rc = client->endpoint_verified ? MS_OK
-                                       : call_node(client, probe_of(client), until, &response, err);
+    const int rc =
+        client->endpoint_verified ? MS_OK : call_node(client, probe_of(client), until, err);
 
-    json_decref(response);
     /*
      * The node may deny the health check to this client. That still counts as success, because the
      * node responded.
@@ -326,7 +330,7 @@ void client_next_endpoint(struct client *client)
 
 /* Tries each endpoint once. On MS_EUNAVAILABLE, err lists the error of each endpoint. */
 static int try_endpoints(struct client *client, const struct call *call, uint64_t attempt_ms,
-                         struct ms_instant deadline, json_t **response, struct ms_err *err)
+                         struct ms_instant deadline, struct ms_err *err)
 {
     struct ms_err all = {0};
 
@@ -338,7 +342,7 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
         int rc = is_once ? verify_endpoint(client, attempt_deadline, &why) : MS_OK;
 
         if (rc == MS_OK) {
-            rc = call_node(client, call, is_once ? deadline : attempt_deadline, response, &why);
+            rc = call_node(client, call, is_once ? deadline : attempt_deadline, &why);
         }
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
             return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
@@ -354,8 +358,7 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
     return MS_EUNAVAILABLE;
 }
 
-static int call_cluster(struct client *client, const struct call *call, json_t **response,
-                        struct ms_err *err)
+static int call_cluster(struct client *client, const struct call *call, struct ms_err *err)
 {
     const struct ms_instant deadline = within(client->options.timeout_ms, client->not_after);
     const uint64_t all_ms = ms_clock_elapsed_ms(ms_clock_now(), deadline) + 1;
@@ -364,7 +367,7 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
 
     (void)ms_err_set(err, MS_EUNAVAILABLE, 0, "timed out waiting for a response");
     for (;; attempt_ms = MIN(2 * attempt_ms, share_ms)) {
-        int rc = try_endpoints(client, call, attempt_ms, deadline, response, err);
+        int rc = try_endpoints(client, call, attempt_ms, deadline, err);
 
         /*
          * Give up if the deadline is close. Another attempt would only time out, and its timeout
@@ -381,38 +384,106 @@ static int call_cluster(struct client *client, const struct call *call, json_t *
     }
 }
 
-int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
-                json_t **response, struct ms_err *err)
+int client_invoke(struct client *client, enum client_call kind, enum v3_call_id method,
+                  const void *request, struct ms_err *err)
 {
-    char *body = json_dumps(request, JSON_COMPACT);
-    const struct call call = {.kind = kind, .path = path, .body = body};
-    json_t *unwanted = NULL;
-    int rc;
+    return call_cluster(client, &(struct call){kind, method, request}, err);
+}
+
+int client_call(struct client *client, enum client_call kind, enum v3_call_id method,
+                json_t *request, json_t **response, struct ms_err *err)
+{
+    struct message message = {0};
+    int rc = message_from_json(&message, v3_calls[method].request, request, err);
 
     json_decref(request);
-    if (body == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    if (rc == MS_OK) {
+        rc = client_invoke(client, kind, method, message.fields, err);
     }
-    rc = call_cluster(client, &call, response != NULL ? response : &unwanted, err);
-    json_decref(unwanted);
-    free(body);
+    message_fini(&message);
+    if (rc == MS_OK && response != NULL) {
+        *response = message_to_json(&client->response);
+        rc = *response != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
     return rc;
+}
+
+/*
+ * Sends the requests on the connection of the last call, and passes on the responses up to the
+ * first failure. Returns the number of responses.
+ */
+static size_t pipeline(struct client *client, struct call call, size_t first, size_t end,
+                       client_response_fn *on_response, void *ctx)
+{
+    const size_t request_bytes = v3_calls[call.method].request->struct_bytes;
+    const struct connection_wait wait =
+        client_wait(client, within(client->options.timeout_ms, client->not_after));
+    struct grpc_request request = request_of(client, &call);
+    struct grpc_call *calls[CLIENT_REQUESTS_MAX] = {NULL};
+    size_t started = first;
+    size_t done = first;
+
+    for (; started < end; started++) {
+        request.message = (const char *)call.request + started * request_bytes;
+        if (grpc_begin(client->channel, &request, &calls[started], NULL) != MS_OK) {
+            break;
+        }
+    }
+    for (; done < started && receive(client, calls[done], call.method, &wait, NULL) == MS_OK;
+         done++) {
+        on_response(ctx, done, client->response.fields);
+    }
+    for (size_t i = first; i < started; i++) {
+        grpc_end(calls[i]);
+    }
+    return done - first;
+}
+
+int client_invoke_all(struct client *client, enum v3_call_id method, const void *requests,
+                      size_t count, client_response_fn *on_response, void *ctx, struct ms_err *err)
+{
+    const struct call all = {CLIENT_IDEMPOTENT, method, requests};
+
+    assert(count <= CLIENT_REQUESTS_MAX);
+    /*
+     * The first request, and each one that fails in the pipeline, is sent alone. That call finds a
+     * working node, logs in, or reports the error.
+     */
+    for (size_t done = 0; done < count;) {
+        const int rc = client_invoke(
+            client, CLIENT_IDEMPOTENT, method,
+            (const char *)requests + done * v3_calls[method].request->struct_bytes, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        on_response(ctx, done++, client->response.fields);
+        done += pipeline(client, all, done, count, on_response, ctx);
+    }
+    return MS_OK;
 }
 
 int client_find_node(struct client *client, struct ms_err *err)
 {
-    json_t *response = NULL;
-    int rc = call_cluster(client, probe_of(client), &response, err);
+    const int rc = call_cluster(client, probe_of(client), err);
 
-    json_decref(response);
     return rc == MS_EPERM ? MS_OK : rc;
 }
 
-int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
-                        const char *body, struct ms_err *err)
+int client_begin_stream(const struct client *client, struct grpc_channel *channel,
+                        enum v3_call_id method, const void *request, struct grpc_call **out,
+                        struct ms_err *err)
 {
-    const struct call call = {
-        .kind = CLIENT_IDEMPOTENT, .path = path, .body = body, .is_stream = true};
+    const struct connection_wait wait = client_wait(
+        client, within(client->options.timeout_ms / client->endpoint_count, client->not_after));
+    const struct grpc_request start =
+        request_of(client, &(struct call){CLIENT_IDEMPOTENT, method, request});
+    int rc;
 
-    return begin(client, http, &call, err);
+    grpc_disconnect(channel);
+    rc = grpc_connect(channel, client->endpoints[client->current], &wait, err);
+    if (rc == MS_OK) {
+        rc = grpc_begin(channel, &start, out, err);
+    }
+    return rc == MS_EAGAIN ? MS_EUNAVAILABLE : rc;
 }

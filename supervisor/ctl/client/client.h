@@ -1,5 +1,5 @@
 /*
- * Client for etcd's v3 JSON API, with failover between endpoints.
+ * Client for etcd's v3 gRPC API, with failover between endpoints.
  *
  * A call tries the endpoints in turn until one responds or the timeout expires. The next call
  * starts at the endpoint that was used last.
@@ -20,7 +20,8 @@
 
 #include "common/err.h"
 #include "common/types.h"
-#include "supervisor/ctl/client/http_client.h"
+#include "supervisor/ctl/client/grpc.h"
+#include "supervisor/ctl/client/message.h"
 
 #define CLIENT_NEVER ((struct ms_instant){.ns = UINT64_MAX})
 
@@ -30,7 +31,7 @@
  */
 struct client_options {
     const char *endpoints; /* Comma-separated list of [http[s]://]HOST[:PORT]. */
-    struct http_client_tls tls;
+    struct connection_tls tls;
     const char *user; /* The user to log in as, or NULL. */
     const char *password;
     const char *user_option; /* The command-line option that sets `user`, for error messages. */
@@ -44,10 +45,11 @@ enum client_call {
 };
 
 struct client {
-    /* The caller may change interrupt_fd and not_after between calls. */
+    /* The caller may change interrupt_fd, not_after and ticker between calls. */
     /* Client calls fail with MS_EINTR while this descriptor is readable. -1 disables this check. */
     int interrupt_fd;
     struct ms_instant not_after; /* Absolute deadline for all calls. */
+    struct connection_ticker ticker;
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
@@ -63,9 +65,12 @@ struct client {
      * once and then gives up.
      */
     bool has_reached_node;
-    bool needs_login;    /* True if the client must log in before its next request. */
-    char *authorization; /* The Authorization header, set after a login. */
-    struct http_client *http;
+    bool needs_login; /* True if the client must log in before its next request. */
+    char *token;      /* Set after a login. */
+    struct grpc_channel *channel;
+    struct grpc_call *last_call; /* Holds the bytes to which `response` points. */
+    /* The response to the last call, if it succeeded. It is valid until the next call. */
+    struct message response;
 };
 
 /*
@@ -78,17 +83,37 @@ int client_init(struct client *client, const struct client_options *options, str
 void client_fini(struct client *client);
 
 /*
- * Sends a request to /v3/<path>, with failover. Takes ownership of `request`, and returns MS_ENOMEM
- * if `request` is NULL. On MS_OK, the caller owns *response. The `response` argument may be NULL,
- * but `err` must not be.
+ * Calls a method, with failover. `request` is the method's request struct. On MS_OK,
+ * client->response.fields is the response struct. `err` must not be NULL.
  *
  *   MS_EUNAVAILABLE  No node responded. A CLIENT_ONCE request was not applied.
  *   MS_ETIMEDOUT     Only for CLIENT_ONCE: the write may have been applied, or still may be.
  *   MS_EINTR         interrupt_fd became readable.
- *   other errors     The server rejected the request. See message_parse().
+ *   other errors     The server rejected the request. See message_status().
  */
-int client_call(struct client *client, enum client_call kind, const char *path, json_t *request,
-                json_t **response, struct ms_err *err);
+int client_invoke(struct client *client, enum client_call kind, enum v3_call_id method,
+                  const void *request, struct ms_err *err);
+
+/*
+ * Like client_invoke(), for messages in JSON form. Takes ownership of `request`, and returns
+ * MS_ENOMEM if `request` is NULL. On MS_OK, the caller owns *response. The `response` argument may
+ * be NULL.
+ */
+int client_call(struct client *client, enum client_call kind, enum v3_call_id method,
+                json_t *request, json_t **response, struct ms_err *err);
+
+/* Maximum number of requests for client_invoke_all(). */
+#define CLIENT_REQUESTS_MAX 256
+
+/* Receives the response struct for the request with the given index. */
+typedef void client_response_fn(void *ctx, size_t index, const void *response);
+
+/*
+ * Like client_invoke() for each struct in the array `requests`, but sends all requests before it
+ * waits for the responses. The method must be idempotent.
+ */
+int client_invoke_all(struct client *client, enum v3_call_id method, const void *requests,
+                      size_t count, client_response_fn *on_response, void *ctx, struct ms_err *err);
 
 /*
  * Selects an endpoint that can serve a linearizable read, and logs in again if necessary. Returns
@@ -97,11 +122,15 @@ int client_call(struct client *client, enum client_call kind, const char *path, 
 int client_find_node(struct client *client, struct ms_err *err);
 
 /*
- * Starts a streaming request to the current endpoint. The request uses the HTTP client that the
- * caller provides.
+ * Connects the caller's channel to the current endpoint, and starts a call that has a stream of
+ * responses. The caller must pass *out to grpc_end().
  */
-int client_begin_stream(const struct client *client, const char *path, struct http_client *http,
-                        const char *body, struct ms_err *err);
+int client_begin_stream(const struct client *client, struct grpc_channel *channel,
+                        enum v3_call_id method, const void *request, struct grpc_call **out,
+                        struct ms_err *err);
+
+/* Returns the limits for waiting until the given time, or until the client is interrupted. */
+struct connection_wait client_wait(const struct client *client, struct ms_instant until);
 
 /*
  * Handles an MS_EPERM error from the server. Returns true if a new login may help, for example

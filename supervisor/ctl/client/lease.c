@@ -17,12 +17,12 @@ json_t *client_lease_request(uint64_t id)
  * Sends a grant or keep-alive request and updates the lease's deadlines from the TTL in the
  * response.
  */
-static int extend(struct client_lease *lease, struct client *client, const char *path,
+static int extend(struct client_lease *lease, struct client *client, enum v3_call_id method,
                   json_t *request, struct ms_err *err)
 {
     const struct ms_instant sent_at = ms_clock_now();
     json_t *response = NULL;
-    const int rc = client_call(client, CLIENT_IDEMPOTENT, path, request, &response, err);
+    const int rc = client_call(client, CLIENT_IDEMPOTENT, method, request, &response, err);
     const uint64_t ttl_s = message_get(response, "TTL");
     const uint64_t quarter_ms = ttl_s * 1000 / 4;
 
@@ -58,7 +58,7 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
         }
         lease->id &= INT64_MAX;
     }
-    rc = extend(lease, client, "lease/grant",
+    rc = extend(lease, client, V3_CALL_LEASE_GRANT,
                 message_with(client_lease_request(lease->id), "TTL", message_number(lease->ttl_s)),
                 err);
     return rc == MS_EEXIST ? client_lease_renew(lease, client, err) : rc;
@@ -66,13 +66,13 @@ int client_lease_grant(struct client_lease *lease, struct client *client, struct
 
 int client_lease_renew(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    return extend(lease, client, "lease/keepalive", client_lease_request(lease->id), err);
+    return extend(lease, client, V3_CALL_LEASE_KEEP_ALIVE, client_lease_request(lease->id), err);
 }
 
 int client_lease_revoke(const struct client_lease *lease, struct client *client, struct ms_err *err)
 {
-    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/revoke", client_lease_request(lease->id),
-                         NULL, err);
+    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_REVOKE,
+                         client_lease_request(lease->id), NULL, err);
 
     return rc == MS_ENOENT ? MS_OK : rc;
 }
@@ -80,8 +80,8 @@ int client_lease_revoke(const struct client_lease *lease, struct client *client,
 int client_lease_get_ttl(struct client *client, uint64_t id, uint64_t *ttl_s, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc = client_call(client, CLIENT_IDEMPOTENT, "lease/timetolive", client_lease_request(id),
-                         &response, err);
+    int rc = client_call(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE,
+                         client_lease_request(id), &response, err);
 
     if (rc == MS_OK) {
         *ttl_s = message_get(response, "grantedTTL");

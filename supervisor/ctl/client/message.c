@@ -1,12 +1,15 @@
 #include "supervisor/ctl/client/message.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/base64.h"
 #include "common/decimal.h"
+#include "common/v3/json.h"
+#include "common/v3/proto.h"
 
 /* The gRPC status codes with which a server can report that it rejected a request. */
 enum code {
@@ -36,6 +39,7 @@ static const struct {
     {"too many requests", CODE_RESOURCE_EXHAUSTED, MS_EDROPPED},
     {"response is too large", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
     {"larger than max", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
+    {"request is too large", CODE_INVALID_ARGUMENT, MS_ERANGE},
     {"compacted", CODE_OUT_OF_RANGE, MS_ECOMPACTED},
     {"lease not found", CODE_NOT_FOUND, MS_ENOENT},
     {"lease already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
@@ -50,11 +54,81 @@ static const struct {
     {"", CODE_RESOURCE_EXHAUSTED, MS_EINVAL},
     {"", CODE_FAILED_PRECONDITION, MS_EINVAL},
     {"", CODE_OUT_OF_RANGE, MS_EINVAL},
-    {"", CODE_UNIMPLEMENTED, MS_EINVAL},
+    {"", CODE_UNIMPLEMENTED, MS_EVERSION},
     {"", CODE_DATA_LOSS, MS_EINVAL},
 };
 
 #define QUOTE_BYTES_MAX 160
+
+/* Limit on the memory for the structs of one message. */
+#define ARENA_BYTES_MAX ((size_t)1 << 30)
+
+static void *reset(struct message *message, const struct v3_type *type)
+{
+    message_fini(message);
+    v3_arena_init(&message->arena, ARENA_BYTES_MAX);
+    message->type = type;
+    message->fields = v3_arena_alloc(&message->arena, type->struct_bytes);
+    return message->fields;
+}
+
+int message_decode(struct message *message, const struct v3_type *type, struct bytes encoded,
+                   struct ms_err *err)
+{
+    struct v3_span text = bytes_to_span(encoded);
+    struct ms_err why;
+    int rc;
+
+    if (reset(message, type) == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    rc = v3_proto.decode(type, &text, &message->arena, message->fields, &why);
+    return rc == MS_OK ? MS_OK
+                       : ms_err_set(err, rc == MS_EFULL ? MS_ERANGE : MS_EUNAVAILABLE, 0,
+                                    "invalid response: %s", why.text);
+}
+
+int message_from_json(struct message *message, const struct v3_type *type, const json_t *json,
+                      struct ms_err *err)
+{
+    const size_t len_bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
+    char *text = len_bytes > 0 && reset(message, type) != NULL
+                     ? v3_arena_alloc(&message->arena, len_bytes)
+                     : NULL;
+    struct v3_span span = {(const uint8_t *)text, len_bytes};
+
+    if (text == NULL || json_dumpb(json, text, len_bytes, JSON_COMPACT) != len_bytes) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    return v3_json.decode(type, &span, &message->arena, message->fields, err);
+}
+
+json_t *message_to_json(const struct message *message)
+{
+    const size_t max_bytes = v3_json.max_encoded_bytes(message->type, message->fields);
+    char *text = malloc(max_bytes);
+    json_t *json;
+
+    if (text == NULL) {
+        return NULL;
+    }
+    json =
+        json_loadb(text, v3_json.encode(message->type, message->fields, (uint8_t *)text, max_bytes),
+                   JSON_ALLOW_NUL, NULL);
+    free(text);
+    return json;
+}
+
+void message_fini(struct message *message)
+{
+    v3_arena_fini(&message->arena);
+    message->fields = NULL;
+}
+
+uint64_t message_header_revision(const struct v3_response_header *header)
+{
+    return header != NULL ? (uint64_t)header->revision : 0;
+}
 
 json_t *message_bytes(struct bytes bytes)
 {
@@ -138,23 +212,27 @@ int message_quote(struct bytes server_text, int status, struct ms_err *err)
                       strncmp(text, sender, strlen(sender)) == 0 ? text + strlen(sender) : text);
 }
 
-/*
- * Parses an error response in any of four formats. Unary calls and streams each have one format
- * before etcd 3.6 and another since 3.6.
- */
-static int parse_error(const json_t *response, struct bytes text, struct ms_err *err)
+void message_unescape(struct bytes text, char *dst, size_t capacity_bytes)
 {
-    const json_t *inner = json_object_get(response, "error");
-    const json_t *error = json_is_object(inner) ? inner : response;
-    const char *server_text = json_string_value(json_object_get(error, "message"));
-    const uint64_t code = MAX(message_get(error, "code"), message_get(error, "grpc_code"));
+    size_t used = 0;
 
-    if (server_text == NULL) {
-        struct ms_err quoted;
+    for (size_t i = 0; i < text.len_bytes && used + 1 < capacity_bytes; i++) {
+        if (text.data[i] == '%' && i + 2 < text.len_bytes &&
+            isxdigit((unsigned char)text.data[i + 1]) &&
+            isxdigit((unsigned char)text.data[i + 2])) {
+            const char digits[] = {text.data[i + 1], text.data[i + 2], '\0'};
 
-        (void)message_quote(text, MS_EPROTO, &quoted);
-        return ms_err_set(err, MS_EUNAVAILABLE, 0, "not a v3 API response: %s", quoted.text);
+            dst[used++] = (char)strtoul(digits, NULL, 16);
+            i += 2;
+        } else {
+            dst[used++] = text.data[i];
+        }
     }
+    dst[used] = '\0';
+}
+
+int message_status(uint64_t code, const char *server_text, struct ms_err *err)
+{
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
         if (rejections[i].code == code && strstr(server_text, rejections[i].server_text) != NULL) {
             return message_quote(bytes_of(server_text), rejections[i].status, err);
@@ -163,44 +241,31 @@ static int parse_error(const json_t *response, struct bytes text, struct ms_err 
     return message_quote(bytes_of(server_text), MS_EUNAVAILABLE, err);
 }
 
-int message_parse_cancel(const json_t *response, struct ms_err *err)
+int message_parse_cancel(struct bytes reason, struct ms_err *err)
 {
     static const char separator[] = " desc = ";
     static const char *const access_errors[] = {"permission denied", "user name is empty",
                                                 "invalid auth token", "revision of auth store"};
-    const char *reason = json_string_value(json_object_get(response, "cancel_reason"));
-    const char *description = strstr(bytes_of(reason).data, separator);
+    char text[MS_ERR_TEXT_BYTES];
+    const char *description;
     int status = MS_EINVAL;
 
-    if (reason == NULL) {
+    (void)snprintf(text, sizeof(text), "%.*s", (int)MIN(reason.len_bytes, sizeof(text)),
+                   reason.data);
+    description = strstr(text, separator);
+    if (reason.len_bytes == 0) {
         return ms_err_set(err, status, 0, "the watch was canceled");
     }
     for (size_t i = 0; i < sizeof(access_errors) / sizeof(access_errors[0]); i++) {
-        status = strstr(reason, access_errors[i]) != NULL ? MS_EPERM : status;
+        status = strstr(text, access_errors[i]) != NULL ? MS_EPERM : status;
     }
-    return message_quote(bytes_of(description != NULL ? description + strlen(separator) : reason),
+    return message_quote(bytes_of(description != NULL ? description + strlen(separator) : text),
                          status, err);
 }
 
 bool message_error_has(const struct ms_err *err, const char *text)
 {
     return strstr(err->text, text) != NULL;
-}
-
-int message_parse(struct bytes text, json_t **out, struct ms_err *err)
-{
-    json_t *whole = json_loadb(text.data, text.len_bytes, JSON_DISABLE_EOF_CHECK, NULL);
-    json_t *result = json_object_get(whole, "result");
-    json_t *response = result != NULL ? result : whole;
-    int rc = MS_OK;
-
-    if (json_is_object(json_object_get(response, "header"))) {
-        *out = json_incref(response);
-    } else {
-        rc = parse_error(response, text, err);
-    }
-    json_decref(whole);
-    return rc;
 }
 
 uint64_t message_get(const json_t *object, const char *name)

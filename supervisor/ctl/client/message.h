@@ -1,6 +1,9 @@
 /*
- * Builds requests and parses responses of etcd's v3 JSON API. The functions do no I/O and treat
+ * Builds requests and decodes responses of etcd's v3 API. The functions do no I/O and treat
  * responses as untrusted.
+ *
+ * Messages travel as protobuf. A command can work with a message as a struct
+ * (common/v3/messages.h), which is faster, or as a JSON tree, which is shorter to write.
  *
  * The functions that build requests return a new JSON reference, or NULL if out of memory. They
  * take ownership of their JSON arguments and accept NULL for them. Calls can therefore be nested,
@@ -14,7 +17,36 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/v3/arena.h"
+#include "common/v3/schema.h"
 #include "supervisor/ctl/client/bytes.h"
+
+/* A message as a struct, with its memory. Zero-initialize it. */
+struct message {
+    const struct v3_type *type;
+    void *fields; /* A struct of common/v3/messages.h, or NULL. */
+    struct v3_arena arena;
+};
+
+/*
+ * Replaces *message with a decoded protobuf message, which points into `encoded`. Returns
+ * MS_EUNAVAILABLE if the encoding is invalid, or MS_ERANGE if the message needs too much memory.
+ */
+int message_decode(struct message *message, const struct v3_type *type, struct bytes encoded,
+                   struct ms_err *err);
+
+/* Replaces *message with a copy of a JSON tree. Returns MS_ENOMEM if `json` is NULL. */
+int message_from_json(struct message *message, const struct v3_type *type, const json_t *json,
+                      struct ms_err *err);
+
+/* Returns a message as a new JSON tree, or NULL if out of memory. */
+json_t *message_to_json(const struct message *message);
+
+/* Frees a message. The struct can be reused. */
+void message_fini(struct message *message);
+
+/* Returns the store revision in a response header, or 0 if `header` is NULL. */
+uint64_t message_header_revision(const struct v3_response_header *header);
 
 /* Returns bytes as a base64 JSON string. */
 json_t *message_bytes(struct bytes bytes);
@@ -41,25 +73,28 @@ json_t *message_put(struct bytes key, struct bytes value, uint64_t lease);
 json_t *message_compare_revision(struct bytes key, uint64_t revision);
 
 /*
- * Parses a response or one message of a stream. On MS_OK, the caller owns *out. Server errors are
- * mapped to these statuses:
+ * Stores the text of a gRPC error in err, and maps the error to one of these statuses:
  *
  *   MS_EDROPPED      Not applied. Safe to retry on any node.
- *   MS_EUNAVAILABLE  The node is unavailable or the response is invalid. Outcome unknown.
+ *   MS_EUNAVAILABLE  The node is unavailable. Outcome unknown.
  *   MS_EPERM         Authentication failed or permission was denied.
  *   MS_ENOENT        The lease, user or role does not exist.
  *   MS_EEXIST        The lease, user or role already exists.
  *   MS_ECOMPACTED    The revision has been compacted.
- *   MS_ERANGE        The response would be too large.
+ *   MS_ERANGE        The request or the response is too large.
+ *   MS_EVERSION      The server does not have the method.
  *   MS_EINVAL        Any other rejection.
  */
-int message_parse(struct bytes text, json_t **out, struct ms_err *err);
+int message_status(uint64_t code, const char *server_text, struct ms_err *err);
+
+/* Decodes the percent-encoded text of a gRPC error into a string, truncating it if necessary. */
+void message_unescape(struct bytes text, char *dst, size_t capacity_bytes);
 
 /*
  * Stores the reason why the server canceled a watch in err. Returns MS_EPERM if authentication
  * failed or permission was denied, and MS_EINVAL otherwise.
  */
-int message_parse_cancel(const json_t *response, struct ms_err *err);
+int message_parse_cancel(struct bytes reason, struct ms_err *err);
 
 /*
  * Returns true if the server's message in err contains `text`. etcd uses the same code for many

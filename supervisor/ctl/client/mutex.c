@@ -34,7 +34,7 @@ static int make_key(struct client_mutex *mutex, struct bytes value, struct ms_er
                   "request_range", message_key(key));
     struct records found = {0};
     json_t *response = NULL;
-    int rc = client_call(mutex->client, CLIENT_IDEMPOTENT, "kv/txn", request, &response, err);
+    int rc = client_call(mutex->client, CLIENT_IDEMPOTENT, V3_CALL_TXN, request, &response, err);
 
     if (rc == MS_OK) {
         rc = records_decode(&found, message_txn_result(response, 0, "response_range"), err);

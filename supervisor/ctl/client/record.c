@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/base64.h"
 #include "common/utf8.h"
 #include "supervisor/ctl/client/message.h"
@@ -36,49 +37,62 @@ static int copy_string(const json_t *string, bool is_base64, struct bytes *out)
     return MS_OK;
 }
 
-/*
- * Decodes the JSON value `item` into *record. The item is a watch event, a key-value pair, or a key
- * alone.
- */
-static int decode(const json_t *item, struct record *record)
+static bool copy_span(struct v3_span span, struct bytes *out)
 {
-    const char *type = json_string_value(json_object_get(item, "type"));
-    const json_t *of_event = json_object_get(item, "kv");
-    const json_t *kv = of_event != NULL ? of_event : item;
-    int rc = copy_string(json_is_string(kv) ? kv : json_object_get(kv, "key"), true, &record->key);
+    char *data = malloc(span.len_bytes + 1);
 
-    if (rc == MS_OK) {
-        rc = copy_string(json_object_get(kv, "value"), true, &record->value);
+    if (data != NULL) {
+        *(char *)mempcpy(data, bytes_of_span(span).data, span.len_bytes) = '\0';
+        *out = (struct bytes){data, span.len_bytes};
     }
-    record->create_revision = message_get(kv, "create_revision");
-    record->mod_revision = message_get(kv, "mod_revision");
-    record->version = message_get(kv, "version");
-    record->lease = message_get(kv, "lease");
-    record->is_deletion = type != NULL && strcmp(type, "DELETE") == 0;
-    return rc == MS_OK && record->key.len_bytes == 0 ? MS_EPROTO : rc;
+    return data != NULL;
+}
+
+int records_add(struct records *records, const struct v3_key_value *kv, bool is_deletion,
+                struct ms_err *err)
+{
+    struct record record = {.is_deletion = is_deletion};
+
+    if (kv == NULL || kv->key.len_bytes == 0) {
+        return ms_err_set(err, MS_EPROTO, 0, "the response contains an empty key");
+    }
+    if (MS_ARRAY_RESERVE(&records->at, &records->capacity, records->count + 1) != MS_OK ||
+        !copy_span(kv->key, &record.key) || !copy_span(kv->value, &record.value)) {
+        record_fini(&record);
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    record.create_revision = (uint64_t)kv->create_revision;
+    record.mod_revision = (uint64_t)kv->mod_revision;
+    record.version = (uint64_t)kv->version;
+    record.lease = (uint64_t)kv->lease;
+    records->at[records->count++] = record;
+    return MS_OK;
+}
+
+int records_of_range(struct records *records, const struct v3_range_response *response,
+                     struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    records_fini(records);
+    for (size_t i = 0; rc == MS_OK && i < response->kvs.count; i++) {
+        rc = records_add(records, &response->kvs.items[i], false, err);
+    }
+    return rc;
 }
 
 int records_decode(struct records *records, const json_t *response, struct ms_err *err)
 {
-    static const char *const lists[] = {"kvs", "events", "keys"};
-    const json_t *list = NULL;
-    int rc;
+    struct message range = {0};
+    int rc = MS_OK;
 
-    for (size_t i = 0; list == NULL && i < sizeof(lists) / sizeof(lists[0]); i++) {
-        list = json_object_get(response, lists[i]);
-    }
     records_fini(records);
-    records->at = calloc(json_array_size(list) + 1, sizeof(*records->at));
-    rc = records->at != NULL ? MS_OK : MS_ENOMEM;
-    for (; rc == MS_OK && records->count < json_array_size(list); records->count++) {
-        rc = decode(json_array_get(list, records->count), &records->at[records->count]);
+    if (response != NULL) {
+        rc = message_from_json(&range, &v3_range_response_type, response, err);
+        rc = rc == MS_OK ? records_of_range(records, range.fields, err) : rc;
     }
-    if (rc != MS_OK) {
-        records_fini(records);
-        return ms_err_set(err, rc, 0, "cannot decode the keys in the response: %s",
-                          ms_status_text(rc));
-    }
-    return MS_OK;
+    message_fini(&range);
+    return rc;
 }
 
 void records_fini(struct records *records)

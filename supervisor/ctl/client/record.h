@@ -38,12 +38,18 @@ struct record {
 struct records {
     struct record *at;
     size_t count;
+    size_t capacity;
 };
 
-/*
- * Replaces *records with the contents of a response: the keys of a range or lease, or the events of
- * a watch. On error (MS_EPROTO, MS_ENOMEM), the list is empty.
- */
+/* Appends a copy of a key-value pair. Returns MS_EPROTO if it is NULL or has no key. */
+int records_add(struct records *records, const struct v3_key_value *kv, bool is_deletion,
+                struct ms_err *err);
+
+/* Replaces *records with copies of the keys in a range response. */
+int records_of_range(struct records *records, const struct v3_range_response *response,
+                     struct ms_err *err);
+
+/* Like records_of_range(), for a response in JSON form. NULL counts as an empty response. */
 int records_decode(struct records *records, const json_t *response, struct ms_err *err);
 
 /* Frees all records. The list is left empty and can be reused. */

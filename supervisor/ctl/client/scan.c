@@ -13,17 +13,17 @@ int scan_page(struct client *client, json_t *request, struct page *page, struct 
 {
     const enum client_call kind =
         message_is(request, "serializable") ? CLIENT_LOCAL : CLIENT_IDEMPOTENT;
-    json_t *response = NULL;
-    int rc = client_call(client, kind, "kv/range", request, &response, err);
+    int rc = client_call(client, kind, V3_CALL_RANGE, request, NULL, err);
 
     if (rc == MS_OK) {
-        page->revision = message_revision(response);
-        page->cluster_id = message_get(json_object_get(response, "header"), "cluster_id");
-        page->total = message_get(response, "count");
-        page->has_more = message_is(response, "more");
-        rc = records_decode(&page->records, response, err);
+        const struct v3_range_response *response = client->response.fields;
+
+        page->revision = message_header_revision(response->header);
+        page->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
+        page->total = (uint64_t)response->count;
+        page->has_more = response->more;
+        rc = records_of_range(&page->records, response, err);
     }
-    json_decref(response);
     return rc;
 }
 
@@ -59,13 +59,13 @@ static void plan_next_page(struct scan *scan)
     scan->page_keys = MIN(scan->page_keys * PAGE_GROWTH, PAGE_KEYS_MAX);
     scan->page_keys = MIN(scan->page_keys, records->count * PAGE_BYTES_WANTED / page_bytes + 1);
     scan->request = message_with(scan->request, "key", message_bytes(after_last));
-    scan->request = message_with(scan->request, "revision", message_number(scan->revision));
 }
 
-static int fetch_next_page(struct scan *scan, struct ms_err *err)
+int scan_next_page(struct scan *scan, struct ms_err *err)
 {
     int rc;
 
+    scan->request = message_with(scan->request, "revision", message_number(scan->revision));
     for (;;) {
         scan->request = message_with(scan->request, "limit", message_number(scan->page_keys));
         rc = scan_page(scan->client, json_incref(scan->request), &scan->page, err);
@@ -96,7 +96,7 @@ int scan_next(struct scan *scan, const struct record **out, struct ms_err *err)
     const struct records *records = &scan->page.records;
 
     if (scan->position == records->count && scan->page.has_more) {
-        int rc = fetch_next_page(scan, err);
+        int rc = scan_next_page(scan, err);
 
         if (rc != MS_OK) {
             return rc;

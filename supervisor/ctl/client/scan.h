@@ -49,4 +49,10 @@ void scan_fini(struct scan *scan);
  */
 int scan_next(struct scan *scan, const struct record **out, struct ms_err *err);
 
+/*
+ * Reads the next page into scan->page, as an alternative to scan_next(). The caller may change
+ * scan->revision between pages, and may try again after an error.
+ */
+int scan_next_page(struct scan *scan, struct ms_err *err);
+
 #endif

@@ -1,8 +1,6 @@
 #include "supervisor/ctl/client/watcher.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -25,7 +23,8 @@ void client_watcher_init(struct client_watcher *watcher, struct client *client, 
 
 void client_watcher_fini(struct client_watcher *watcher)
 {
-    http_client_destroy(watcher->http);
+    grpc_end(watcher->call);
+    grpc_channel_destroy(watcher->channel);
     json_decref(watcher->keys);
     records_fini(&watcher->changes);
 }
@@ -36,37 +35,60 @@ static void schedule_check(struct client_watcher *watcher)
         ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, IDLE_MS_MAX));
 }
 
+static void close_watch(struct client_watcher *watcher)
+{
+    grpc_end(watcher->call);
+    watcher->call = NULL;
+}
+
 static int open_watch(struct client_watcher *watcher, struct ms_err *err)
 {
-    const char *more = watcher->request_progress ? "{\"progress_request\":{}}" : "";
-    char *create;
-    char *body;
-    int rc;
+    struct v3_watch_progress_request progress = {};
+    const struct v3_watch_request ask = {.which = V3_WATCH_PROGRESS, .progress_request = &progress};
+    struct message keys = {0};
+    int rc = message_from_json(&keys, &v3_watch_create_request_type, watcher->keys, err);
 
-    watcher->keys =
-        message_with(watcher->keys, "start_revision", message_number(watcher->next_revision));
-    watcher->keys = message_with(watcher->keys, "progress_notify", json_true());
-    create = json_dumps(watcher->keys, JSON_COMPACT);
-    if (create == NULL || asprintf(&body, "{\"create_request\":%s}%s", create, more) < 0) {
-        free(create);
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
-    rc = watcher->http != NULL
-             ? MS_OK
-             : http_client_create(&watcher->client->options.tls, &watcher->http, err);
-    if (rc == MS_OK) {
-        rc = client_begin_stream(watcher->client, "watch", watcher->http, body, err);
-    }
-    watcher->is_open = rc == MS_OK;
+    close_watch(watcher);
     watcher->endpoint = watcher->client->current;
-    free(body);
-    free(create);
-    return rc;
+    if (rc == MS_OK && watcher->channel == NULL) {
+        rc = grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err);
+    }
+    if (rc == MS_OK) {
+        const struct v3_watch_request create = {.which = V3_WATCH_CREATE,
+                                                .create_request = keys.fields};
+
+        create.create_request->start_revision = (int64_t)watcher->next_revision;
+        create.create_request->progress_notify = true;
+        rc = client_begin_stream(watcher->client, watcher->channel, V3_CALL_WATCH, &create,
+                                 &watcher->call, err);
+    }
+    message_fini(&keys);
+    return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->call, &ask, err) : rc;
 }
 
 static bool is_at_current_node(const struct client_watcher *watcher)
 {
-    return watcher->is_open && watcher->endpoint == watcher->client->current;
+    return watcher->call != NULL && watcher->endpoint == watcher->client->current;
+}
+
+/*
+ * Handles a broken watch by switching endpoints and backing off. Returns MS_EAGAIN if the caller
+ * should retry.
+ */
+static int on_broken(struct client_watcher *watcher, struct ms_err *err)
+{
+    const struct ms_instant again =
+        ms_clock_add_ms(ms_clock_now(), ++watcher->failures * FAILURE_PAUSE_MS);
+    int rc;
+
+    close_watch(watcher);
+    client_next_endpoint(watcher->client);
+    if (watcher->failures == FAILURES_MAX) {
+        watcher->failures = 0;
+        return MS_EUNAVAILABLE;
+    }
+    rc = client_pause(watcher->client, client_earlier(again, watcher->client->not_after), err);
+    return rc == MS_OK ? MS_EAGAIN : rc;
 }
 
 /*
@@ -82,35 +104,44 @@ static int ensure_watch(struct client_watcher *watcher, struct ms_err *err)
     }
     rc = client_find_node(watcher->client, err);
     schedule_check(watcher);
-    return rc == MS_OK && !is_at_current_node(watcher) ? open_watch(watcher, err) : rc;
+    if (rc != MS_OK || is_at_current_node(watcher)) {
+        return rc;
+    }
+    rc = open_watch(watcher, err);
+    return rc == MS_EUNAVAILABLE ? on_broken(watcher, err) : rc;
 }
 
 /*
  * Handles one message from the watch stream. Returns MS_EAGAIN if the message contains nothing to
  * deliver to the caller.
  */
-static int handle_message(struct client_watcher *watcher, const json_t *message, struct ms_err *err)
+static int handle_message(struct client_watcher *watcher, const struct v3_watch_response *message,
+                          struct ms_err *err)
 {
     const struct records *changes = &watcher->changes;
-    uint64_t delivered = message_revision(message);
-    int rc;
+    uint64_t delivered = message_header_revision(message->header);
+    int rc = MS_OK;
 
-    watcher->compact_revision = message_get(message, "compact_revision");
+    watcher->compact_revision = (uint64_t)message->compact_revision;
     if (watcher->compact_revision != 0) {
         return ms_err_set(err, MS_ECOMPACTED, 0,
                           "revision %" PRIu64 " has been compacted; history begins at %" PRIu64,
                           watcher->next_revision, watcher->compact_revision);
     }
-    if (message_is(message, "canceled")) {
-        return message_parse_cancel(message, err);
+    if (message->canceled) {
+        return message_parse_cancel(bytes_of_span(message->cancel_reason), err);
     }
-    if (message_is(message, "created")) {
+    if (message->created) {
         watcher->failures = 0;
         watcher->next_revision =
             watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;
         return MS_EAGAIN;
     }
-    rc = records_decode(&watcher->changes, message, err);
+    for (size_t i = 0; rc == MS_OK && i < message->events.count; i++) {
+        const struct v3_event *event = &message->events.items[i];
+
+        rc = records_add(&watcher->changes, event->kv, event->type == V3_EVENT_DELETE, err);
+    }
     if (rc == MS_OK) {
         /*
          * Track progress by the revision of the last event, not by the revision in the response
@@ -122,43 +153,24 @@ static int handle_message(struct client_watcher *watcher, const json_t *message,
     return rc;
 }
 
-/*
- * Handles a broken watch by switching endpoints and backing off. Returns MS_EAGAIN if the caller
- * should retry.
- */
-static int on_broken(struct client_watcher *watcher, struct ms_err *err)
-{
-    const struct ms_instant again =
-        ms_clock_add_ms(ms_clock_now(), ++watcher->failures * FAILURE_PAUSE_MS);
-    int rc;
-
-    watcher->is_open = false;
-    client_next_endpoint(watcher->client);
-    if (watcher->failures == FAILURES_MAX) {
-        watcher->failures = 0;
-        return MS_EUNAVAILABLE;
-    }
-    rc = client_pause(watcher->client, client_earlier(again, watcher->client->not_after), err);
-    return rc == MS_OK ? MS_EAGAIN : rc;
-}
-
 static int receive(struct client_watcher *watcher, struct ms_instant until, struct ms_err *err)
 {
-    json_t *message = NULL;
-    struct bytes line;
-    int rc = http_client_receive(watcher->http, until, watcher->client->interrupt_fd, &line, err);
+    const struct connection_wait wait = client_wait(watcher->client, until);
+    struct message message = {0};
+    struct bytes encoded;
+    int rc = grpc_receive(watcher->call, &wait, &encoded, err);
 
     if (rc == MS_OK) {
         schedule_check(watcher);
-        rc = line.len_bytes > 0 ? message_parse(line, &message, err) : MS_EAGAIN;
+        rc = message_decode(&message, &v3_watch_response_type, encoded, err);
     }
     if (rc == MS_OK) {
-        rc = handle_message(watcher, message, err);
+        rc = handle_message(watcher, message.fields, err);
     }
-    json_decref(message);
+    message_fini(&message);
     if (rc == MS_EPERM) {
         /* Resume on the same node after a new login. */
-        watcher->is_open = false;
+        close_watch(watcher);
         if (client_handle_denial(watcher->client, err) && ++watcher->failures < FAILURES_MAX) {
             return MS_EAGAIN;
         }

@@ -28,9 +28,9 @@ struct client_watcher {
 
     struct client *client;
     json_t *keys;
-    struct http_client *http;
-    bool is_open;
-    size_t endpoint; /* Index of the endpoint on which the watch is open. */
+    struct grpc_channel *channel;
+    struct grpc_call *call; /* NULL while the watch is not open. */
+    size_t endpoint;        /* Index of the endpoint on which the watch is open. */
     struct ms_instant check_at;
     /* Number of watch failures since the server last confirmed the creation of a watch. */
     unsigned failures;

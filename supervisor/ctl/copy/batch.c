@@ -9,27 +9,18 @@
  */
 #define BATCH_BYTES_MAX ((size_t)1 << 20)
 
-static bool fits(const struct batch *batch, const struct record *changes, size_t count)
+static bool fits(const struct batch *batch, const struct record *record)
 {
-    size_t size_bytes = batch->size_bytes;
-
-    for (size_t i = 0; i < count; i++) {
-        if (json_object_getn(batch->keys, changes[i].key.data, changes[i].key.len_bytes) != NULL) {
-            return false;
-        }
-        size_bytes += changes[i].key.len_bytes + changes[i].value.len_bytes;
-    }
-    return json_array_size(batch->operations) + count <= MS_TXN_OPS_DEFAULT &&
-           size_bytes <= BATCH_BYTES_MAX;
+    return json_object_getn(batch->keys, record->key.data, record->key.len_bytes) == NULL &&
+           json_array_size(batch->operations) < MS_TXN_OPS_DEFAULT &&
+           batch->size_bytes + record->key.len_bytes + record->value.len_bytes <= BATCH_BYTES_MAX;
 }
 
 static int append(struct batch *batch, const struct record *change, struct ms_err *err)
 {
     const struct bytes key = change->key;
     json_t *operation =
-        change->is_deletion
-            ? json_pack("{so}", "request_delete_range", message_key(key))
-            : json_pack("{so}", "request_put", message_put(key, change->value, change->lease));
+        json_pack("{so}", "request_put", message_put(key, change->value, change->lease));
 
     if (batch->operations == NULL) {
         batch->operations = json_array();
@@ -43,19 +34,11 @@ static int append(struct batch *batch, const struct record *change, struct ms_er
     return MS_OK;
 }
 
-int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err)
+int batch_add(struct batch *batch, const struct record *record, struct ms_err *err)
 {
-    int rc = MS_OK;
+    const int rc = fits(batch, record) ? MS_OK : batch_flush(batch, err);
 
-    for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        if (!fits(batch, &changes[i], i == 0 ? count : 1)) {
-            rc = batch_flush(batch, err);
-        }
-        if (rc == MS_OK) {
-            rc = append(batch, &changes[i], err);
-        }
-    }
-    return rc;
+    return rc == MS_OK ? append(batch, record, err) : rc;
 }
 
 int batch_flush(struct batch *batch, struct ms_err *err)
@@ -63,7 +46,7 @@ int batch_flush(struct batch *batch, struct ms_err *err)
     int rc = MS_OK;
 
     if (batch->operations != NULL) {
-        rc = client_call(batch->client, CLIENT_ONCE, "kv/txn",
+        rc = client_call(batch->client, CLIENT_ONCE, V3_CALL_TXN,
                          json_pack("{sO}", "success", batch->operations), NULL, err);
     }
     if (rc == MS_OK) {

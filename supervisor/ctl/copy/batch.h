@@ -24,12 +24,8 @@ struct batch {
     size_t size_bytes;
 };
 
-/*
- * Adds changes to the batch, first flushing the pending operations if necessary. The changes must
- * have distinct keys. They are written in one transaction if they fit within its limits on
- * operation count and size.
- */
-int batch_add(struct batch *batch, const struct record *changes, size_t count, struct ms_err *err);
+/* Adds a put to the batch, first flushing the pending operations if necessary. */
+int batch_add(struct batch *batch, const struct record *record, struct ms_err *err);
 
 /* Writes the pending operations. The batch is empty afterwards, even on error. */
 int batch_flush(struct batch *batch, struct ms_err *err);

@@ -9,10 +9,10 @@
 /* Runs `export`: prints all keys with a prefix as JSON lines. */
 data_command_fn ctl_export;
 
-/* Runs `import`: loads an export, or calls ctl_mirror() if --from is given. */
+/* Runs `import`: loads an export, or calls ctl_migrate() if --from is given. */
 data_command_fn ctl_import;
 
 /* Runs `import --from`: copies a running store and follows its changes. */
-data_command_fn ctl_mirror;
+data_command_fn ctl_migrate;
 
 #endif

@@ -35,9 +35,10 @@ static int import_line(struct import *import, struct bytes line, struct ms_err *
         return ms_err_set(err, why.status, 0, "line %" PRIu64 ": %s", import->line_number,
                           why.text);
     }
-    rc = lease_mirror_ensure(&import->leases, record.lease, &ttl_s, err);
+    rc = lease_mirror_ensure(&import->leases,
+                             (struct client_lease){.id = record.lease, .ttl_s = ttl_s}, err);
     if (rc == MS_OK) {
-        rc = batch_add(&import->batch, &record, 1, err);
+        rc = batch_add(&import->batch, &record, err);
     }
     record_fini(&record);
     progress_show_keys(&import->ctx->progress, "importing", import->batch.written, 0);
@@ -89,7 +90,7 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     if (path == NULL && arguments_has(ctx->arguments, OPTION_FROM)) {
-        return ctl_mirror(ctx, err);
+        return ctl_migrate(ctx, err);
     }
     rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "a file import", err);
     if (rc != MS_OK) {

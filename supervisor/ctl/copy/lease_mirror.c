@@ -2,15 +2,7 @@
 
 #include <string.h>
 
-#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/client/message.h"
-
-/*
- * TTL to grant in the target store if the lease has already expired in the source store. The exact
- * value is unimportant, because the watch on the source store will soon report the deletion of the
- * lease's keys.
- */
-#define EXPIRED_TTL_S 30
 
 static int schedule(struct lease_mirror *leases, const struct client_lease *lease,
                     struct ms_err *err)
@@ -26,36 +18,24 @@ static int schedule(struct lease_mirror *leases, const struct client_lease *leas
     return MS_OK;
 }
 
-int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,
-                        struct ms_err *err)
+int lease_mirror_ensure(struct lease_mirror *leases, struct client_lease lease, struct ms_err *err)
 {
-    struct client_lease lease = {.id = id, .ttl_s = ttl_s != NULL ? *ttl_s : 0};
     int rc;
 
-    if (id == 0 || json_object_getn(leases->due, (const char *)&id, sizeof(id)) != NULL) {
+    if (lease.id == 0 ||
+        json_object_getn(leases->due, (const char *)&lease.id, sizeof(lease.id)) != NULL) {
         return MS_OK;
     }
-    rc = ttl_s == NULL ? client_lease_get_ttl(leases->source, id, &lease.ttl_s, err) : MS_OK;
-    if (rc == MS_OK) {
-        lease.ttl_s = lease.ttl_s != 0 ? lease.ttl_s : EXPIRED_TTL_S;
-        rc = client_lease_grant(&lease, leases->target, err);
-    }
+    rc = client_lease_grant(&lease, leases->target, err);
     return rc == MS_OK ? schedule(leases, &lease, err) : rc;
 }
 
 static int renew(struct lease_mirror *leases, uint64_t id, struct ms_err *err)
 {
     struct client_lease lease = {.id = id};
-    int rc = client_lease_renew(&lease, leases->target, err);
+    const int rc = client_lease_renew(&lease, leases->target, err);
 
-    if (rc == MS_OK && leases->source != NULL) {
-        rc = client_lease_get_ttl(leases->source, id, &lease.ttl_s, err);
-    }
-    if (rc == MS_OK && lease.ttl_s != 0) {
-        return schedule(leases, &lease, err);
-    }
-    (void)json_object_deln(leases->due, (const char *)&id, sizeof(id));
-    return rc;
+    return rc == MS_OK ? schedule(leases, &lease, err) : rc;
 }
 
 int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
@@ -72,10 +52,6 @@ int lease_mirror_renew(struct lease_mirror *leases, struct ms_err *err)
         uint64_t id;
 
         memcpy(&id, json_object_iter_key(at), sizeof(id));
-        /*
-         * Move the iterator before calling renew(), which may remove the current lease from the
-         * map.
-         */
         at = json_object_iter_next(leases->due, at);
         if (client_has_passed(due)) {
             rc = renew(leases, id, err);

@@ -1,32 +1,28 @@
 /*
- * Mirrors the leases of copied keys. Each lease is granted in the target store with its original id
- * and TTL, so that the lease's holder can continue to renew the lease in that store. This module
- * renews the leases while the import runs.
+ * Mirrors the leases of the keys in an export. Each lease is granted in the target store with its
+ * original id and TTL, so that the lease's holder can continue to renew the lease in that store.
+ * This module renews the leases while the import runs.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASE_MIRROR_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASE_MIRROR_H
 
-#include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/client/lease.h"
 
-/* To initialize this struct, set the `target` and `source` fields and zero all other fields. */
+/* To initialize this struct, set the `target` field and zero all other fields. */
 struct lease_mirror {
     struct client *target;
-    struct client *source; /* Client for the source store, or NULL when importing from a file. */
-    json_t *due;           /* Maps the raw bytes of a lease id to the time of its next renewal. */
+    json_t *due; /* Maps the raw bytes of a lease id to the time of its next renewal. */
     struct ms_instant next_due;
 };
 
 /*
- * Ensures that the lease exists in the target store. Does nothing if `id` is 0. The lease gets the
- * TTL *ttl_s, or its TTL in the source store if ttl_s is NULL. Returns the same errors as
- * client_call().
+ * Ensures that the lease exists in the target store. Does nothing if its id is 0. Returns the same
+ * errors as client_call().
  */
-int lease_mirror_ensure(struct lease_mirror *leases, uint64_t id, const uint64_t *ttl_s,
-                        struct ms_err *err);
+int lease_mirror_ensure(struct lease_mirror *leases, struct client_lease lease, struct ms_err *err);
 
 /*
- * Renews each lease in the target store whose renewal is due. Returns quickly if none is due. A
- * lease that no longer exists in the source store is not renewed again.
+ * Renews each lease in the target store whose renewal is due. Returns quickly if none is due.
  *
  * Returns MS_ENOENT if a lease has expired in the target store. That store has then deleted the
  * lease's keys.

@@ -141,7 +141,7 @@ int command_context_write(struct command_context *ctx, json_t *operation, json_t
         request = message_with(request, "compare",
                                json_pack("[o]", message_compare_revision(bytes_of(key), revision)));
     }
-    rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, response, err);
+    rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request, response, err);
     if (rc != MS_OK || message_is(*response, "succeeded")) {
         return rc;
     }

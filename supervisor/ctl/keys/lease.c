@@ -59,12 +59,23 @@ int ctl_lease_keep_alive(struct command_context *ctx, struct ms_err *err)
     return rc;
 }
 
+static int read_keys(const struct v3_lease_time_to_live_response *response, struct records *keys,
+                     struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < response->keys.count; i++) {
+        rc = records_add(keys, &(struct v3_key_value){.key = response->keys.items[i]}, false, err);
+    }
+    return rc;
+}
+
 static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, struct ms_err *err)
 {
     json_t *request = message_with(client_lease_request(id), "keys", json_boolean(with_keys));
     json_t *response = NULL;
-    int rc =
-        client_call(&ctx->client, CLIENT_IDEMPOTENT, "lease/timetolive", request, &response, err);
+    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_TIME_TO_LIVE, request,
+                         &response, err);
     const struct client_lease lease = {.id = id, .ttl_s = message_get(response, "grantedTTL")};
     struct records keys = {0};
 
@@ -74,7 +85,7 @@ static int show_lease(struct command_context *ctx, uint64_t id, bool with_keys, 
     if (rc == MS_OK) {
         output_fields(&ctx->output, message_with(fields_of(&lease), "remaining",
                                                  message_number(message_get(response, "TTL"))));
-        rc = records_decode(&keys, response, err);
+        rc = read_keys(ctx->client.response.fields, &keys, err);
     }
     for (size_t i = 0; i < keys.count; i++) {
         if (ctx->output.format == OUTPUT_TABLE) {
@@ -100,8 +111,8 @@ int ctl_lease_show(struct command_context *ctx, struct ms_err *err)
 int ctl_lease_list(struct command_context *ctx, struct ms_err *err)
 {
     json_t *response = NULL;
-    int rc =
-        client_call(&ctx->client, CLIENT_IDEMPOTENT, "lease/leases", json_object(), &response, err);
+    int rc = client_call(&ctx->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES, json_object(),
+                         &response, err);
     const json_t *leases = json_object_get(response, "leases");
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(leases); i++) {
@@ -119,8 +130,8 @@ int ctl_lease_revoke(struct command_context *ctx, struct ms_err *err)
     int rc = command_context_parse_lease(ctx->arguments->operands[0], &id, err);
 
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, "lease/revoke", client_lease_request(id), NULL,
-                         err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_LEASE_REVOKE, client_lease_request(id),
+                         NULL, err);
     }
     if (rc == MS_OK) {
         output_fields(&ctx->output, json_pack("{so}", "revoked", record_lease_to_json(id)));

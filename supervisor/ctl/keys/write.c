@@ -136,7 +136,7 @@ int ctl_txn(struct command_context *ctx, struct ms_err *err)
         rc = txn_parser_parse(buffer_take_rest(&input), &request, err);
     }
     if (rc == MS_OK) {
-        rc = client_call(&ctx->client, CLIENT_ONCE, "kv/txn", request, &response, err);
+        rc = client_call(&ctx->client, CLIENT_ONCE, V3_CALL_TXN, request, &response, err);
     }
     if (rc == MS_OK) {
         const char *branch = message_is(response, "succeeded") ? "then" : "else";

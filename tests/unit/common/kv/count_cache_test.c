@@ -50,6 +50,13 @@ Test(count_cache, a_full_cache_replaces_its_oldest_entry)
     cr_assert_eq(find(id, UINT64_MAX), MS_COUNT_CACHE_ENTRIES + 1);
 }
 
+static int compacted_meta(void *ctx, struct ms_store_meta *out)
+{
+    (void)ctx;
+    *out = (struct ms_store_meta){.revision = 9, .compact_revision = 9};
+    return MS_OK;
+}
+
 static int compacted_history(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                              void *visit_ctx)
 {
@@ -62,7 +69,7 @@ static int compacted_history(void *ctx, const struct ms_history_pos *from, ms_ch
 
 Test(count_cache, a_count_cannot_be_updated_from_compacted_history)
 {
-    const struct ms_kv_reader reader = {.history = compacted_history};
+    const struct ms_kv_reader reader = {.meta = compacted_meta, .history = compacted_history};
     const struct ms_key_range range = fake_range("a", "b");
     const struct ms_range_count count = {ms_range_id_of(&range), 5, 7};
     uint64_t keys = 0;

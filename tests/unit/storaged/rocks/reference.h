@@ -274,6 +274,7 @@ static inline enum ms_result_code reference_execute(struct reference *reference,
     case MS_COMMAND_CLUSTER_VERSION:
     case MS_COMMAND_AUTH:
     case MS_COMMAND_STATE_CHECK:
+    case MS_COMMAND_IMPORT:
         return MS_RESULT_OK;
     case MS_COMMAND_LEASE_GRANT:
     case MS_COMMAND_LEASE_REVOKE:

@@ -14,6 +14,7 @@ static const char *const names[] = {
     "rpc.proto",
     "v3lock.proto",
     "v3election.proto",
+    "metastore.proto",
     "grpc/health/v1/health.proto",
     "grpc/reflection/v1/reflection.proto",
     "grpc/reflection/v1alpha/reflection.proto",

@@ -1,0 +1,146 @@
+#include "common/kv/import.h"
+
+#include <string.h>
+
+#include "common/kv/command.h"
+#include "common/kv/op.h"
+#include "common/le.h"
+
+uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst)
+{
+    ms_le_put_u64(dst, import->floor);
+    ms_le_put_u32(dst + 8, import->key_count);
+    ms_le_put_u32(dst + 12, import->lease_count);
+    return dst + MS_IMPORT_HEADER_BYTES;
+}
+
+uint8_t *ms_import_put_key(const struct ms_kv *kv, uint8_t *dst)
+{
+    ms_le_put_u32(dst, (uint32_t)kv->key_bytes);
+    ms_le_put_u32(dst + 4, (uint32_t)kv->value_bytes);
+    ms_le_put_u64(dst + 8, kv->create_revision);
+    ms_le_put_u64(dst + 16, kv->version);
+    ms_le_put_u64(dst + 24, kv->lease);
+    dst += MS_IMPORT_KEY_BYTES;
+    if (kv->key_bytes > 0) {
+        dst = mempcpy(dst, kv->key, kv->key_bytes);
+    }
+    return kv->value_bytes > 0 ? mempcpy(dst, kv->value, kv->value_bytes) : dst;
+}
+
+uint8_t *ms_import_put_lease(const struct ms_import_lease *lease, uint8_t *dst)
+{
+    ms_le_put_u64(dst, lease->id);
+    ms_le_put_u64(dst + 8, lease->ttl_s);
+    ms_le_put_u32(dst + 16, lease->hold_s);
+    ms_le_put_u32(dst + 20, lease->action);
+    return dst + MS_IMPORT_LEASE_BYTES;
+}
+
+struct ms_kv ms_import_next_key(struct ms_import *import)
+{
+    const uint8_t *at = import->next;
+    struct ms_kv kv = {.key = at + MS_IMPORT_KEY_BYTES,
+                       .key_bytes = ms_le_get_u32(at),
+                       .value_bytes = ms_le_get_u32(at + 4),
+                       .create_revision = ms_le_get_u64(at + 8),
+                       .version = ms_le_get_u64(at + 16),
+                       .lease = ms_le_get_u64(at + 24)};
+
+    kv.value = kv.key + kv.key_bytes;
+    import->next = kv.value + kv.value_bytes;
+    return kv;
+}
+
+struct ms_import_lease ms_import_next_lease(struct ms_import *import)
+{
+    const uint8_t *at = import->next;
+
+    import->next += MS_IMPORT_LEASE_BYTES;
+    return (struct ms_import_lease){.id = ms_le_get_u64(at),
+                                    .ttl_s = ms_le_get_u64(at + 8),
+                                    .hold_s = ms_le_get_u32(at + 16),
+                                    .action = ms_le_get_u32(at + 20)};
+}
+
+static enum ms_result_code check_key(const struct ms_kv *kv, uint64_t floor)
+{
+    const bool is_deletion =
+        kv->version == 0 && kv->create_revision == 0 && kv->lease == 0 && kv->value_bytes == 0;
+    const bool is_put = kv->version > 0 && kv->version <= MS_IMPORT_NUMBER_MAX &&
+                        kv->create_revision > 0 && kv->create_revision < floor;
+
+    if (kv->key_bytes == 0) {
+        return MS_RESULT_EMPTY_KEY;
+    }
+    if (kv->key_bytes > MS_KEY_BYTES_MAX) {
+        return MS_RESULT_KEY_TOO_LONG;
+    }
+    return is_deletion || is_put ? MS_RESULT_OK : MS_RESULT_INVALID;
+}
+
+static enum ms_result_code check_keys(struct ms_import import, const uint8_t *end)
+{
+    struct ms_kv last = {.key = NULL};
+
+    for (uint32_t i = 0; i < import.key_count; i++) {
+        const size_t left_bytes = (size_t)(end - import.next);
+        enum ms_result_code code;
+        struct ms_kv kv;
+
+        if (left_bytes < MS_IMPORT_KEY_BYTES ||
+            left_bytes - MS_IMPORT_KEY_BYTES <
+                (uint64_t)ms_le_get_u32(import.next) + ms_le_get_u32(import.next + 4)) {
+            return MS_RESULT_INVALID;
+        }
+        kv = ms_import_next_key(&import);
+        code = check_key(&kv, import.floor);
+        if (code != MS_RESULT_OK) {
+            return code;
+        }
+        if (i > 0 && ms_key_compare(last.key, last.key_bytes, kv.key, kv.key_bytes) >= 0) {
+            return MS_RESULT_INVALID;
+        }
+        last = kv;
+    }
+    return import.next == end ? MS_RESULT_OK : MS_RESULT_INVALID;
+}
+
+static enum ms_result_code check_leases(struct ms_import import, const uint8_t *end)
+{
+    uint64_t last_id = 0;
+
+    if (import.key_count > 0 ||
+        (size_t)(end - import.next) != (size_t)import.lease_count * MS_IMPORT_LEASE_BYTES) {
+        return MS_RESULT_INVALID;
+    }
+    for (uint32_t i = 0; i < import.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&import);
+
+        if (lease.id <= last_id || lease.action > MS_IMPORT_REMOVE) {
+            return MS_RESULT_INVALID;
+        }
+        if (lease.action != MS_IMPORT_REMOVE &&
+            (lease.ttl_s == 0 || lease.ttl_s > MS_LEASE_TTL_MAX_S)) {
+            return MS_RESULT_LEASE_TTL;
+        }
+        last_id = lease.id;
+    }
+    return MS_RESULT_OK;
+}
+
+enum ms_result_code ms_import_decode(const uint8_t *data, size_t len_bytes, struct ms_import *out)
+{
+    if (len_bytes < MS_IMPORT_HEADER_BYTES || ms_le_get_u64(data) > MS_IMPORT_NUMBER_MAX) {
+        return MS_RESULT_INVALID;
+    }
+    *out = (struct ms_import){.floor = ms_le_get_u64(data),
+                              .key_count = ms_le_get_u32(data + 8),
+                              .lease_count = ms_le_get_u32(data + 12),
+                              .next = data + MS_IMPORT_HEADER_BYTES};
+    if (out->key_count > MS_IMPORT_ITEMS_MAX || out->lease_count > MS_IMPORT_ITEMS_MAX) {
+        return MS_RESULT_TOO_MANY_OPS;
+    }
+    return out->lease_count > 0 ? check_leases(*out, data + len_bytes)
+                                : check_keys(*out, data + len_bytes);
+}

@@ -1,0 +1,132 @@
+/*
+ * Applies MS_COMMAND_IMPORT, which common/kv/import.h describes.
+ */
+#include "common/kv/import.h"
+
+#include <sys/param.h>
+
+#include "storaged/apply/private.h"
+
+static enum ms_result_code check_leases(const struct lease_table *leases, struct ms_import import)
+{
+    size_t count = lease_table_count(leases);
+
+    for (uint32_t i = 0; i < import.key_count; i++) {
+        const uint64_t id = ms_import_next_key(&import).lease;
+        const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
+
+        /* A lease that belongs to one key could end before another key is attached to it. */
+        if (id != 0 && (lease == NULL || lease->is_key_owned)) {
+            return MS_RESULT_LEASE_NOT_FOUND;
+        }
+    }
+    for (uint32_t i = 0; i < import.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&import);
+        const bool exists = lease_table_find(leases, lease.id) != NULL;
+
+        if (lease.action == MS_IMPORT_RENEW && !exists) {
+            return MS_RESULT_LEASE_NOT_FOUND;
+        }
+        count += lease.action == MS_IMPORT_GRANT && !exists;
+    }
+    return count > LEASES_MAX ? MS_RESULT_TOO_MANY_LEASES : MS_RESULT_OK;
+}
+
+void apply_import_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
+{
+    const struct ms_command *command = step->command;
+    struct ms_import import;
+
+    step->outcome.code = ms_import_decode(command->body, command->body_bytes, &import);
+    if (step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = check_leases(step->apply->lease_table, import);
+        /*
+         * A key can leave one lease, end that lease, and be attached to another. The attachment is
+         * a second copy of the key.
+         */
+        *batch_size = (struct engine_batch_size){
+            .operations = 4 * (size_t)import.key_count + import.lease_count,
+            .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX)};
+    }
+}
+
+static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t *sub)
+{
+    struct engine_change change = {.kv = *kv, .sub = *sub, .tombstone = kv->version == 0};
+    struct ms_kv old;
+    const int rc = engine_find(step->apply->engine, kv->key, kv->key_bytes, &old, step->err);
+
+    if (rc != MS_OK && (rc != MS_ENOENT || change.tombstone)) {
+        return rc == MS_ENOENT ? MS_OK : rc;
+    }
+    if (rc == MS_OK && !change.tombstone) {
+        /* The engines assume that version 1 does not replace another version. */
+        change.kv.version = MAX(kv->version, old.version + 1);
+    }
+    change.kv.mod_revision = step->meta->revision + 1;
+    (*sub)++;
+    return apply_change(step, &change, rc == MS_OK ? &old : NULL);
+}
+
+static bool note_key(void *ctx, const struct ms_kv *kv)
+{
+    (void)kv;
+    *(bool *)ctx = true;
+    return false;
+}
+
+static int import_lease(struct apply_step *step, const struct ms_import_lease *wanted)
+{
+    static const struct ms_history_pos first;
+    struct lease_table *leases = step->apply->lease_table;
+    struct engine *engine = step->apply->engine;
+    const struct lease lease = {.node = {.id = wanted->id},
+                                .ttl_s = wanted->ttl_s,
+                                .remaining_s = wanted->hold_s > wanted->ttl_s ? wanted->hold_s : 0,
+                                .renewal_index = step->index};
+    bool has_keys = false;
+    int rc;
+
+    if (lease_table_find(leases, wanted->id) == NULL) {
+        return wanted->action == MS_IMPORT_REMOVE
+                   ? MS_OK
+                   : lease_table_grant(leases, engine, &lease, step->err);
+    }
+    if (wanted->action != MS_IMPORT_REMOVE) {
+        return lease_table_replace(leases, engine, &lease, step->err);
+    }
+    rc = lease_table_keys(engine, wanted->id, &first, note_key, &has_keys, step->err);
+    return rc == MS_OK && !has_keys ? lease_table_revoke(leases, engine, wanted->id, step->err)
+                                    : rc;
+}
+
+int apply_import(struct apply_step *step)
+{
+    struct ms_store_meta *meta = step->meta;
+    struct ms_import import;
+    uint32_t sub = 0;
+    int rc = MS_OK;
+
+    /* cannot fail: apply_import_estimate() has validated the batch */
+    (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
+    if (meta->compact_revision < import.floor) {
+        meta->revision = MAX(meta->revision, import.floor);
+        meta->compact_revision = import.floor;
+        history_size_drop(&step->apply->history_size, import.floor);
+    }
+    for (uint32_t i = 0; rc == MS_OK && i < import.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&import);
+
+        rc = import_lease(step, &lease);
+    }
+    for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
+        const struct ms_kv kv = ms_import_next_key(&import);
+
+        rc = import_key(step, &kv, &sub);
+    }
+    if (rc == MS_OK && sub > 0) {
+        meta->revision++;
+        step->outcome.flags |= OUTCOME_WROTE;
+    }
+    return rc;
+}

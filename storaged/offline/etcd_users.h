@@ -1,0 +1,16 @@
+/*
+ * Extracts the users and roles from a snapshot in etcd's format, for `metastorectl import --from`.
+ */
+#ifndef METASTORE_STORAGED_OFFLINE_ETCD_USERS_H
+#define METASTORE_STORAGED_OFFLINE_ETCD_USERS_H
+
+#include "common/err.h"
+#include "storaged/offline/check.h"
+
+/*
+ * Executes a request of the kind MS_OFFLINE_EXTRACT_USERS on the borrowed descriptor fd. Reports
+ * whatever cannot be converted as a notice. Returns the errors of etcd_auth_read().
+ */
+int etcd_users_extract(int fd, const struct check_events *events, struct ms_err *err);
+
+#endif

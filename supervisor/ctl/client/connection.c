@@ -1,0 +1,462 @@
+#include "supervisor/ctl/client/connection.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+#include "common/clock.h"
+#include "common/config/peer_url.h"
+#include "common/file.h"
+
+/* TCP keepalive probes start after this much idle time, and are repeated at the same interval. */
+#define KEEPALIVE_S 60
+
+struct address {
+    char host[NI_MAXHOST];
+    char port[NI_MAXSERV];
+};
+
+static int wait_for(struct pollfd wanted, const struct connection_wait *wait, struct ms_err *err)
+{
+    struct pollfd fds[] = {wanted, {.fd = wait->interrupt_fd, .events = POLLIN}};
+
+    for (;;) {
+        const struct ms_instant now = ms_clock_now();
+        /*
+         * Poll once more after the deadline. The response may have arrived in time even though this
+         * process was delayed and did not notice it.
+         */
+        const bool is_late = now.ns >= wait->until.ns;
+        const uint64_t left_ms = is_late ? 0 : ms_clock_elapsed_ms(now, wait->until) + 1;
+        const int ready = poll(fds, 2, (int)MIN(left_ms, CONNECTION_TICK_MS));
+
+        if (wait->ticker.tick != NULL) {
+            wait->ticker.tick(wait->ticker.ctx);
+        }
+        if (ready > 0) {
+            return fds[1].revents != 0 ? ms_err_set(err, MS_EINTR, 0, "interrupted") : MS_OK;
+        }
+        if (ready < 0 && errno != EINTR) {
+            return ms_err_set(err, MS_EIO, errno, "poll failed");
+        }
+        if (is_late) {
+            return ms_err_set(err, MS_EAGAIN, 0, "timed out waiting for a response");
+        }
+    }
+}
+
+int connection_poll(const struct connection *connection, bool also_writable,
+                    const struct connection_wait *wait, struct ms_err *err)
+{
+    const struct pollfd wanted = {.fd = connection->fd,
+                                  .events = also_writable ? POLLIN | POLLOUT : POLLIN};
+
+    return wait_for(wanted, wait, err);
+}
+
+/* ---- host names ---- */
+
+static void parse_url(const char *url, struct address *out)
+{
+    const char *host = strchr(url, '/') + 2;
+    const bool has_brackets = host[0] == '[';
+    const size_t host_bytes = strcspn(host + has_brackets, has_brackets ? "]" : ":");
+    const char *colon = strchr(host + host_bytes + has_brackets, ':');
+    const char *default_port = ms_url_is_https(url) ? "443" : "80";
+
+    (void)snprintf(out->host, sizeof(out->host), "%.*s", (int)host_bytes, host + has_brackets);
+    (void)snprintf(out->port, sizeof(out->port), "%s", colon != NULL ? colon + 1 : default_port);
+}
+
+/*
+ * A host name lookup. It runs on a thread, because getaddrinfo() has no timeout and cannot be
+ * interrupted. The thread and the caller each hold a reference.
+ */
+struct lookup {
+    atomic_int references;
+    atomic_int status; /* The result of getaddrinfo(). Setting it publishes `found`. */
+    int done_fd;
+    struct address address;
+    struct addrinfo *found;
+};
+
+static void release_lookup(struct lookup *lookup)
+{
+    if (atomic_fetch_sub(&lookup->references, 1) == 1) {
+        if (lookup->found != NULL) {
+            freeaddrinfo(lookup->found);
+        }
+        ms_file_close(lookup->done_fd);
+        free(lookup);
+    }
+}
+
+static int find_addresses(const struct address *address, int flags, struct addrinfo **out)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV | flags};
+
+    return getaddrinfo(address->host, address->port, &hints, out);
+}
+
+static void *run_lookup(void *ctx)
+{
+    struct lookup *lookup = ctx;
+
+    atomic_store(&lookup->status, find_addresses(&lookup->address, 0, &lookup->found));
+    (void)eventfd_write(lookup->done_fd, 1); /* A single write cannot overflow the counter. */
+    release_lookup(lookup);
+    return NULL;
+}
+
+/* Starts the lookup's thread, which blocks all signals. Returns 0 or an errno value. */
+static int start_lookup(struct lookup *lookup)
+{
+    pthread_t thread;
+    sigset_t all;
+    sigset_t before;
+    int error;
+
+    lookup->done_fd = eventfd(0, EFD_CLOEXEC);
+    if (lookup->done_fd < 0) {
+        return errno;
+    }
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    error = pthread_create(&thread, NULL, run_lookup, lookup);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (error == 0) {
+        (void)pthread_detach(thread);
+    }
+    return error;
+}
+
+static int resolve(const struct address *address, const struct connection_wait *wait,
+                   struct addrinfo **out, struct ms_err *err)
+{
+    struct lookup *lookup;
+    int status;
+    int rc;
+
+    if (find_addresses(address, AI_NUMERICHOST, out) == 0) {
+        return MS_OK;
+    }
+    lookup = malloc(sizeof(*lookup));
+    if (lookup == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    *lookup = (struct lookup){.references = 2, .address = *address};
+    status = start_lookup(lookup);
+    if (status != 0) {
+        ms_file_close(lookup->done_fd);
+        free(lookup);
+        return ms_err_set(err, MS_EIO, status, "cannot look up %s", address->host);
+    }
+    rc = wait_for((struct pollfd){.fd = lookup->done_fd, .events = POLLIN}, wait, err);
+    status = atomic_load(&lookup->status);
+    if (rc == MS_OK && status == 0) {
+        *out = lookup->found;
+        lookup->found = NULL;
+    } else if (rc == MS_OK || rc == MS_EAGAIN) {
+        rc = ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot resolve %s: %s", address->host,
+                        rc == MS_OK ? gai_strerror(status) : "timed out");
+    }
+    release_lookup(lookup);
+    return rc;
+}
+
+/* ---- sockets ---- */
+
+static bool set_option(int fd, int level, int name, int value)
+{
+    return setsockopt(fd, level, name, &value, sizeof(value)) == 0;
+}
+
+static bool set_tcp_options(int fd)
+{
+    return set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1) &&
+           set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1) &&
+           set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_S) &&
+           set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_S);
+}
+
+static int connect_to(struct connection *connection, const struct addrinfo *to,
+                      const struct connection_wait *wait, struct ms_err *err)
+{
+    const int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int error = 0;
+    socklen_t error_bytes = sizeof(error);
+    int rc;
+
+    connection->fd = fd;
+    if (fd < 0 || (to->ai_family != AF_UNIX && !set_tcp_options(fd)) ||
+        (connect(fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)) {
+        return ms_err_set(err, MS_EUNAVAILABLE, errno, "cannot connect");
+    }
+    rc = wait_for((struct pollfd){.fd = fd, .events = POLLOUT}, wait, err);
+    if (rc == MS_OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_bytes) != 0) {
+        error = errno;
+    }
+    return error != 0 ? ms_err_set(err, MS_EUNAVAILABLE, error, "cannot connect") : rc;
+}
+
+/* Tries the addresses in order. Each but the last may use half of the remaining time. */
+static int connect_to_any(struct connection *connection, const struct addrinfo *to,
+                          const struct connection_wait *wait, struct ms_err *err)
+{
+    int rc = MS_EUNAVAILABLE;
+
+    for (; to != NULL && (rc == MS_EUNAVAILABLE || rc == MS_EAGAIN); to = to->ai_next) {
+        struct connection_wait share = *wait;
+
+        if (to->ai_next != NULL) {
+            share.until.ns -= ms_clock_elapsed_ns(ms_clock_now(), wait->until) / 2;
+        }
+        connection_close(connection);
+        rc = connect_to(connection, to, &share, err);
+    }
+    return rc;
+}
+
+/* Connects to a unix:// or unixs:// URL. Sets out->host to the name that a certificate must have.
+ */
+static int connect_to_file(struct connection *connection, const char *url, struct address *out,
+                           const struct connection_wait *wait, struct ms_err *err)
+{
+    struct sockaddr_un file = {.sun_family = AF_UNIX};
+    const struct addrinfo to = {
+        .ai_family = AF_UNIX, .ai_addr = (struct sockaddr *)&file, .ai_addrlen = sizeof(file)};
+    struct ms_peer_url parsed;
+
+    if (ms_peer_url_parse(url, strlen(url), &parsed) != MS_OK) {
+        return ms_err_set(err, MS_EUSAGE, 0, "invalid endpoint \"%s\"", url);
+    }
+    memcpy(file.sun_path, parsed.path, sizeof(file.sun_path));
+    (void)snprintf(out->host, sizeof(out->host), "%s", parsed.host);
+    return connect_to(connection, &to, wait, err);
+}
+
+static int connect_to_host(struct connection *connection, const char *url, struct address *out,
+                           const struct connection_wait *wait, struct ms_err *err)
+{
+    struct addrinfo *found = NULL;
+    int rc;
+
+    parse_url(url, out);
+    rc = resolve(out, wait, &found, err);
+    if (rc == MS_OK) {
+        rc = connect_to_any(connection, found, wait, err);
+        freeaddrinfo(found);
+    }
+    return rc;
+}
+
+/* ---- TLS ---- */
+
+static const char *tls_reason(void)
+{
+    const char *reason = ERR_reason_error_string(ERR_peek_error());
+
+    return reason != NULL ? reason : "the server closed the connection";
+}
+
+/* Writes for OpenSSL, whose own socket writer raises SIGPIPE if the connection is broken. */
+static int write_encrypted(BIO *bio, const char *data, int len_bytes)
+{
+    const struct connection *connection = BIO_get_data(bio);
+    const ssize_t sent = send(connection->fd, data, (size_t)len_bytes, MSG_NOSIGNAL);
+
+    BIO_clear_retry_flags(bio);
+    if (sent < 0 && (errno == EAGAIN || errno == EINTR)) {
+        BIO_set_retry_write(bio);
+    }
+    return (int)sent;
+}
+
+static long control_writer(BIO *bio, int command, long number, void *pointer)
+{
+    (void)bio;
+    (void)number;
+    (void)pointer;
+    return command == BIO_CTRL_FLUSH;
+}
+
+static int load_files(SSL_CTX *context, const struct connection_tls *tls, struct ms_err *err)
+{
+    const char *key = tls->key != NULL ? tls->key : tls->cert;
+
+    if ((tls->cacert != NULL ? SSL_CTX_load_verify_file(context, tls->cacert)
+                             : SSL_CTX_set_default_verify_paths(context)) != 1) {
+        return ms_err_set(err, MS_EUSAGE, 0, "cannot load the CA certificates of %s: %s",
+                          tls->cacert != NULL ? tls->cacert : "the system", tls_reason());
+    }
+    if (tls->cert != NULL && SSL_CTX_use_certificate_chain_file(context, tls->cert) != 1) {
+        return ms_err_set(err, MS_EUSAGE, 0, "cannot load the certificate in %s: %s", tls->cert,
+                          tls_reason());
+    }
+    if (tls->cert != NULL && SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1) {
+        return ms_err_set(err, MS_EUSAGE, 0, "cannot load the private key in %s: %s", key,
+                          tls_reason());
+    }
+    return MS_OK;
+}
+
+/* Reads the TLS files. They are read for each connection, so that they can be replaced. */
+static int create_context(struct connection *connection, struct ms_err *err)
+{
+    static const uint8_t protocols[] = {2, 'h', '2'};
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    BIO_METHOD *writer = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "socket writer");
+
+    connection->context = context;
+    connection->writer = writer;
+    if (context == NULL || writer == NULL || BIO_meth_set_write(writer, write_encrypted) != 1 ||
+        BIO_meth_set_ctrl(writer, control_writer) != 1 ||
+        SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
+        SSL_CTX_set_alpn_protos(context, protocols, sizeof(protocols)) != 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
+    }
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
+    (void)SSL_CTX_set_mode(context,
+                           SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    return load_files(context, &connection->tls, err);
+}
+
+static bool create_session(struct connection *connection, const char *host)
+{
+    BIO *writer;
+
+    connection->ssl = SSL_new(connection->context);
+    if (connection->ssl == NULL || SSL_set_rfd(connection->ssl, connection->fd) != 1) {
+        return false;
+    }
+    writer = BIO_new(connection->writer);
+    if (writer == NULL) {
+        return false;
+    }
+    BIO_set_data(writer, connection);
+    SSL_set0_wbio(connection->ssl, writer);
+    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(connection->ssl), host) == 1) {
+        return true;
+    }
+    return SSL_set1_host(connection->ssl, host) == 1 &&
+           SSL_set_tlsext_host_name(connection->ssl, (char *)host) == 1;
+}
+
+/* Returns the status of an OpenSSL call that returned `result`. */
+static int tls_status(const struct connection *connection, int result, struct ms_err *err)
+{
+    const int error = SSL_get_error(connection->ssl, result);
+    const long verification = SSL_get_verify_result(connection->ssl);
+
+    if (error == SSL_ERROR_NONE) {
+        return MS_OK;
+    }
+    if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) {
+        return MS_EAGAIN;
+    }
+    if (verification != X509_V_OK) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot verify the server's certificate: %s",
+                          X509_verify_cert_error_string(verification));
+    }
+    return ms_err_set(err, MS_EUNAVAILABLE, 0, "TLS: %s", tls_reason());
+}
+
+static int start_tls(struct connection *connection, const char *host,
+                     const struct connection_wait *wait, struct ms_err *err)
+{
+    int rc;
+
+    ERR_clear_error();
+    rc = create_context(connection, err);
+    if (rc == MS_OK && !create_session(connection, host)) {
+        rc = ms_err_set(err, MS_ENOMEM, 0, "cannot initialize TLS");
+    }
+    while (rc == MS_OK) {
+        ERR_clear_error();
+        rc = tls_status(connection, SSL_connect(connection->ssl), err);
+        if (rc != MS_EAGAIN) {
+            break;
+        }
+        rc = connection_poll(connection, SSL_want_write(connection->ssl), wait, err);
+    }
+    return rc;
+}
+
+/* ---- the connection ---- */
+
+int connection_open(struct connection *connection, const char *url,
+                    const struct connection_wait *wait, struct ms_err *err)
+{
+    struct address address = {.host = ""};
+    int rc = ms_url_is_unix(url) ? connect_to_file(connection, url, &address, wait, err)
+                                 : connect_to_host(connection, url, &address, wait, err);
+
+    if (rc == MS_OK && ms_url_is_https(url)) {
+        rc = start_tls(connection, address.host, wait, err);
+    }
+    if (rc != MS_OK) {
+        connection_close(connection);
+    }
+    return rc;
+}
+
+void connection_close(struct connection *connection)
+{
+    SSL_free(connection->ssl);
+    SSL_CTX_free(connection->context);
+    BIO_meth_free(connection->writer);
+    ms_file_close(connection->fd);
+    *connection = (struct connection){.tls = connection->tls, .fd = -1};
+}
+
+static int socket_status(ssize_t result, size_t *len_bytes, struct ms_err *err)
+{
+    if (result > 0) {
+        *len_bytes = (size_t)result;
+        return MS_OK;
+    }
+    if (result == 0) {
+        return ms_err_set(err, MS_EUNAVAILABLE, 0, "the server closed the connection");
+    }
+    return errno == EAGAIN || errno == EINTR
+               ? MS_EAGAIN
+               : ms_err_set(err, MS_EUNAVAILABLE, errno, "the connection broke");
+}
+
+int connection_read(struct connection *connection, void *dst, size_t *len_bytes, struct ms_err *err)
+{
+    if (connection->ssl == NULL) {
+        return socket_status(recv(connection->fd, dst, *len_bytes, 0), len_bytes, err);
+    }
+    ERR_clear_error();
+    return tls_status(connection, SSL_read_ex(connection->ssl, dst, *len_bytes, len_bytes), err);
+}
+
+int connection_write(struct connection *connection, struct bytes data, size_t *written_bytes,
+                     struct ms_err *err)
+{
+    if (connection->ssl == NULL) {
+        return socket_status(send(connection->fd, data.data, data.len_bytes, MSG_NOSIGNAL),
+                             written_bytes, err);
+    }
+    ERR_clear_error();
+    return tls_status(connection,
+                      SSL_write_ex(connection->ssl, data.data, data.len_bytes, written_bytes), err);
+}

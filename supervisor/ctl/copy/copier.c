@@ -1,0 +1,437 @@
+#include "supervisor/ctl/copy/copier.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+
+/*
+ * After this much time without a change in the source store, the copier checks whether the source
+ * and target stores are equal.
+ */
+#define QUIET_MS 200
+
+/* Maximum time for applying changes between two pages, so that a walk ends under any load. */
+#define DRAIN_MS 2000
+
+/* Maximum number of attempts to read one page before the source compacts its revision. */
+#define PAGE_ATTEMPTS_MAX 20
+
+/*
+ * The source's leases are listed at this interval. With many leases, the interval is
+ * LEASE_SYNC_FACTOR times as long as the listing takes.
+ */
+#define LEASE_SYNC_MS     1000
+#define LEASE_SYNC_FACTOR 10
+
+void copier_init(struct copier *copier, const struct copy_source *source, struct client *target)
+{
+    *copier = (struct copier){.source = *source, .sink.client = target};
+    copy_leases_init(&copier->leases, &copier->source, &copier->sink);
+}
+
+void copier_fini(struct copier *copier)
+{
+    client_watcher_fini(&copier->watcher);
+    copier->watcher = (struct client_watcher){.client = NULL};
+    copy_leases_fini(&copier->leases);
+    copy_sink_fini(&copier->sink);
+    json_decref(copier->copied_end);
+    copier->copied_end = NULL;
+}
+
+bool copier_can_recover(int status)
+{
+    /* MS_ENOENT is a lease that the target has lost. MS_ERANGE is a huge batch of changes. */
+    return status == MS_ETIMEDOUT || status == MS_ECOMPACTED || status == MS_ENOENT ||
+           status == MS_ERANGE;
+}
+
+static int read_source_revision(struct copier *copier, uint64_t *revision, struct ms_err *err)
+{
+    struct page now;
+    const int rc = copy_source_probe(&copier->source, &now, err);
+
+    *revision = now.revision;
+    copy_sink_stay_above(&copier->sink, now.revision);
+    return rc;
+}
+
+/* Returns a range request for the keys that have been copied. */
+static json_t *copied_range(const struct copier *copier)
+{
+    json_t *range = message_prefix(copier->source.prefix);
+
+    return copier->copied_end != NULL
+               ? message_with(range, "range_end", json_incref(copier->copied_end))
+               : range;
+}
+
+static int count_keys(const struct copier *copier, struct client *client, struct page *page,
+                      struct ms_err *err)
+{
+    return scan_page(client, message_with(copied_range(copier), "count_only", json_true()), page,
+                     err);
+}
+
+int copier_count(struct copier *copier, struct ms_err *err)
+{
+    struct page page = {0};
+    const int rc = count_keys(copier, copier->sink.client, &page, err);
+
+    copier->keys = page.total;
+    records_fini(&page.records);
+    return rc;
+}
+
+/* ---- writing ---- */
+
+static int flush(struct copier *copier, struct ms_err *err)
+{
+    const int rc = copy_leases_ensure(&copier->leases, &copier->sink.pending, err);
+
+    return rc == MS_OK ? copy_sink_flush(&copier->sink, err) : rc;
+}
+
+/* Adds changes with distinct keys to the pending write. They stay together if they fit in one. */
+static int add_changes(struct copier *copier, const struct record *changes, size_t count,
+                       struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+        if (!copy_sink_fits(&copier->sink, &changes[i], i == 0 ? count : 1)) {
+            rc = flush(copier, err);
+            rc = rc == MS_OK ? copy_leases_hold(&copier->leases, err) : rc;
+        }
+        if (rc == MS_OK) {
+            rc = copy_sink_add(&copier->sink, &changes[i], err);
+        }
+    }
+    return rc;
+}
+
+/* ---- following ---- */
+
+/* Waits up to wait_ms for changes, and adds them to the sink. Returns MS_EAGAIN if none arrive. */
+static int receive(struct copier *copier, uint64_t wait_ms, struct ms_err *err)
+{
+    const struct records *changes = &copier->watcher.changes;
+    int rc = client_watcher_next(&copier->watcher, ms_clock_add_ms(ms_clock_now(), wait_ms), err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    copy_sink_stay_above(&copier->sink, copier->watcher.next_revision);
+    for (size_t first = 0, end = 1; rc == MS_OK && end <= changes->count; end++) {
+        const uint64_t revision = changes->at[first].mod_revision;
+
+        if (end < changes->count && changes->at[end].mod_revision == revision) {
+            continue;
+        }
+        /* check_equal() can move copier->revision past changes that cancel each other out. */
+        if (revision > copier->revision) {
+            rc = add_changes(copier, &changes->at[first], end - first, err);
+            copier->is_equal = false;
+            copier->changed_at = ms_clock_now();
+        }
+        first = end;
+    }
+    copier->revision = MAX(copier->revision, copier->watcher.next_revision - 1);
+    return rc;
+}
+
+/* Writes the changes that have arrived, after waiting up to wait_ms for the first of them. */
+static int drain(struct copier *copier, uint64_t wait_ms, struct ms_err *err)
+{
+    const struct ms_instant until = ms_clock_add_ms(ms_clock_now(), DRAIN_MS);
+    int rc = receive(copier, wait_ms, err);
+
+    while (rc == MS_OK && !client_has_passed(until)) {
+        rc = receive(copier, 0, err);
+    }
+    if (rc == MS_OK || rc == MS_EAGAIN) {
+        rc = flush(copier, err);
+    }
+    return rc == MS_OK ? copy_leases_hold(&copier->leases, err) : rc;
+}
+
+static uint64_t quiet_ms(const struct copier *copier)
+{
+    return ms_clock_elapsed_ms(copier->changed_at, ms_clock_now());
+}
+
+/*
+ * Sets copier->is_equal if the target store has caught up with the source store. The check has two
+ * steps. First, if no source key is newer than copier->revision, all puts have been copied. Second,
+ * if both stores also have the same number of keys, all deletes have been copied.
+ *
+ * Two simpler checks would not work. A quiet watch on the source store proves nothing, because the
+ * watch might be lagging. Waiting for the watch to reach the source's revision could take forever,
+ * because writes outside the copied prefix also raise that revision.
+ */
+static int check_equal(struct copier *copier, struct ms_err *err)
+{
+    struct client *client = copier->source.client;
+    /* etcd loads every value to find the newer keys. Without a prefix, the watch will get them. */
+    const bool may_search =
+        copier->source.prefix.len_bytes > 0 || quiet_ms(copier) > client->options.timeout_ms / 2;
+    struct page source = {0};
+    int rc = count_keys(copier, client, &source, err);
+
+    if (rc == MS_OK && source.revision != copier->revision) {
+        json_t *newer;
+
+        if (!may_search) {
+            return MS_OK;
+        }
+        newer = message_with(copied_range(copier), "min_mod_revision",
+                             message_number(copier->revision + 1));
+        rc = scan_page(client, message_with(newer, "limit", message_number(1)), &source, err);
+    }
+    if (rc == MS_OK) {
+        rc = copier_count(copier, err);
+    }
+    if (rc == MS_OK && source.records.count == 0 && source.total == copier->keys) {
+        copier->is_equal = true;
+        copier->revision = source.revision;
+        copy_sink_stay_above(&copier->sink, source.revision);
+    } else if (rc == MS_OK && source.revision == copier->revision) {
+        /* A lease that has expired in the target is the other explanation, and can be repaired. */
+        copier->leases.renew_at = ms_clock_now();
+        rc = copy_leases_hold(&copier->leases, err);
+        rc = rc != MS_OK ? rc
+                         : ms_err_set(err, MS_ECORRUPT, 0,
+                                      "the target has %" PRIu64 " keys instead of %" PRIu64
+                                      "; another client is writing to it",
+                                      copier->keys, source.total);
+    }
+    records_fini(&source.records);
+    return rc;
+}
+
+static int follow_keys(struct copier *copier, struct ms_err *err)
+{
+    const int rc = drain(copier, QUIET_MS, err);
+
+    return rc == MS_OK && !copier->is_equal && quiet_ms(copier) >= QUIET_MS
+               ? check_equal(copier, err)
+               : rc;
+}
+
+/* Applies to the target store all changes up to the source store's current revision. */
+static int catch_up_keys(struct copier *copier, struct ms_err *err)
+{
+    const uint64_t timeout_ms = copier->source.client->options.timeout_ms;
+    const struct ms_instant give_up_at = ms_clock_add_ms(ms_clock_now(), timeout_ms);
+    uint64_t wanted;
+    int rc = read_source_revision(copier, &wanted, err);
+
+    copier->is_equal = false;
+    while (rc == MS_OK && copier->revision < wanted) {
+        rc = follow_keys(copier, err);
+        if (rc == MS_OK && copier->revision < wanted && client_has_passed(give_up_at) &&
+            quiet_ms(copier) > timeout_ms) {
+            rc = ms_err_set(err, MS_ECORRUPT, 0,
+                            "the target differs from the source, which reports no further "
+                            "changes; another client may be writing to the target");
+        }
+    }
+    return rc;
+}
+
+static int on_lease_progress(void *ctx, uint64_t done, uint64_t total, struct ms_err *err)
+{
+    struct copier *copier = ctx;
+
+    copier->activity = (struct copier_activity){"copying", "leases", done, total};
+    return copy_leases_hold(&copier->leases, err);
+}
+
+static int sync_leases(struct copier *copier, struct ms_err *err)
+{
+    const struct copier_activity before = copier->activity;
+    const struct ms_instant began = ms_clock_now();
+    const int rc = copy_leases_sync(&copier->leases, on_lease_progress, copier, err);
+    const uint64_t pause_ms = LEASE_SYNC_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
+
+    copier->sync_leases_at = ms_clock_add_ms(ms_clock_now(), MAX(pause_ms, LEASE_SYNC_MS));
+    copier->activity = before;
+    return rc;
+}
+
+int copier_follow(struct copier *copier, struct ms_err *err)
+{
+    int rc;
+
+    copier->activity = (struct copier_activity){"following", "changes", copier->sink.written, 0};
+    rc = follow_keys(copier, err);
+    if (rc == MS_OK && client_has_passed(copier->sync_leases_at)) {
+        rc = sync_leases(copier, err);
+        rc = rc == MS_OK ? copy_leases_remove_ended(&copier->leases, copier->revision, err) : rc;
+    }
+    return rc;
+}
+
+int copier_catch_up(struct copier *copier, struct ms_err *err)
+{
+    int rc;
+
+    copier->activity = (struct copier_activity){"catching up", "changes", copier->sink.written, 0};
+    rc = sync_leases(copier, err);
+    if (rc == MS_OK) {
+        rc = catch_up_keys(copier, err);
+    }
+    if (rc == MS_OK) {
+        rc = copy_leases_remove_ended(&copier->leases, copier->revision, err);
+    }
+    return rc == MS_OK ? copy_sink_raise(&copier->sink, err) : rc;
+}
+
+/* ---- walking over all keys ---- */
+
+struct walk {
+    struct scan source;
+    copier_difference_fn *on_difference;
+    void *ctx;
+    bool is_copy;
+};
+
+/* A key also differs if a client that moves to the target would see its revision go backward. */
+static bool differs(const struct record *wanted, const struct record *found)
+{
+    return wanted->lease != found->lease || wanted->create_revision != found->create_revision ||
+           wanted->mod_revision > found->mod_revision ||
+           bytes_compare(wanted->value, found->value) != 0;
+}
+
+/* Compares a page of the source with the same range of the target. Both are in key order. */
+static int compare_page(const struct walk *walk, struct scan *target, struct ms_err *err)
+{
+    const struct records *page = &walk->source.page.records;
+    const struct record *found = NULL;
+    int rc = scan_next(target, &found, err);
+
+    for (size_t at = 0; rc == MS_OK && (at < page->count || found != NULL);) {
+        const int order = at == page->count ? 1
+                          : found == NULL   ? -1
+                                            : bytes_compare(page->at[at].key, found->key);
+
+        if (order > 0) {
+            const struct record deletion = {.key = found->key, .is_deletion = true};
+
+            rc = walk->on_difference(walk->ctx, &deletion, err);
+        } else if (order < 0 || differs(&page->at[at], found)) {
+            rc = walk->on_difference(walk->ctx, &page->at[at], err);
+        }
+        at += order <= 0;
+        if (rc == MS_OK && order >= 0) {
+            rc = scan_next(target, &found, err);
+        }
+    }
+    return rc;
+}
+
+/* Applies the changes that have arrived, and reads the next page at the resulting revision. */
+static int read_page(struct copier *copier, struct scan *scan, struct ms_err *err)
+{
+    int rc = drain(copier, 0, err);
+
+    for (unsigned attempts = 1; rc == MS_OK; attempts++) {
+        scan->revision = copier->revision;
+        rc = scan_next_page(scan, err);
+        if (rc != MS_ECOMPACTED || attempts == PAGE_ATTEMPTS_MAX) {
+            break;
+        }
+        rc = catch_up_keys(copier, err);
+    }
+    return rc;
+}
+
+static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *err)
+{
+    const struct records *page = &walk->source.page.records;
+    /* The source's request always starts at the first key that has not been read. */
+    json_t *range = message_with(message_prefix(copier->source.prefix), "key",
+                                 json_incref(json_object_get(walk->source.request, "key")));
+    json_t *end;
+    struct scan target;
+    int rc = read_page(copier, &walk->source, err);
+
+    end = walk->source.page.has_more ? json_object_get(walk->source.request, "key") : NULL;
+    if (rc == MS_OK && page->count > 0) {
+        rc = copy_sink_check_key(page->at[page->count - 1].key, err);
+    }
+    if (rc == MS_OK) {
+        rc = copy_leases_ensure(&copier->leases, page, err);
+    }
+    scan_init(&target, copier->sink.client,
+              end != NULL ? message_with(range, "range_end", json_incref(end)) : range);
+    if (rc == MS_OK) {
+        rc = compare_page(walk, &target, err);
+    }
+    scan_fini(&target);
+    if (walk->is_copy) {
+        json_decref(copier->copied_end);
+        copier->copied_end = json_incref(end);
+    }
+    copier->activity.total = copier->activity.done + walk->source.page.total;
+    copier->activity.done += page->count;
+    return rc == MS_OK ? flush(copier, err) : rc;
+}
+
+static int walk_keys(struct copier *copier, struct walk *walk, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    copier->activity =
+        (struct copier_activity){.what = walk->is_copy ? "copying" : "verifying", .unit = "keys"};
+    scan_init(&walk->source, copier->source.client, message_prefix(copier->source.prefix));
+    if (walk->is_copy) {
+        copier->copied_end = json_incref(json_object_get(walk->source.request, "key"));
+    }
+    while (rc == MS_OK && walk->source.page.has_more) {
+        rc = walk_page(copier, walk, err);
+    }
+    scan_fini(&walk->source);
+    copier->is_equal = false;
+    return rc;
+}
+
+static int fix_difference(void *ctx, const struct record *change, struct ms_err *err)
+{
+    return add_changes(ctx, change, 1, err);
+}
+
+int copier_copy(struct copier *copier, struct ms_err *err)
+{
+    struct walk walk = {.on_difference = fix_difference, .ctx = copier, .is_copy = true};
+    int rc;
+
+    copier_fini(copier);
+    copier->is_equal = false;
+    copier->activity = (struct copier_activity){.what = "copying", .unit = "leases"};
+    rc = read_source_revision(copier, &copier->revision, err);
+    if (rc == MS_OK) {
+        rc = copy_sink_raise(&copier->sink, err);
+    }
+    if (rc == MS_OK) {
+        rc = sync_leases(copier, err);
+    }
+    if (rc == MS_OK) {
+        rc = read_source_revision(copier, &copier->revision, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    copier->changed_at = ms_clock_now();
+    client_watcher_init(&copier->watcher, copier->source.client,
+                        message_prefix(copier->source.prefix), copier->revision + 1);
+    return walk_keys(copier, &walk, err);
+}
+
+int copier_verify(struct copier *copier, copier_difference_fn *on_difference, void *ctx,
+                  struct ms_err *err)
+{
+    return walk_keys(copier, &(struct walk){.on_difference = on_difference, .ctx = ctx}, err);
+}

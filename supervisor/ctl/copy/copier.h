@@ -1,0 +1,79 @@
+/*
+ * Makes the keys and leases of a sink equal to those of a running source, and keeps them equal.
+ * The functions return the same errors as client_call().
+ *
+ * The copier watches the source from the start, and applies the changes between the pages of a
+ * walk over all keys. It reads each page at the revision up to which it has applied changes. The
+ * walked keys are therefore always equal to the source's keys at that revision, and a walk needs no
+ * old revision, however long it takes.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_COPIER_H
+#define METASTORE_SUPERVISOR_CTL_COPY_COPIER_H
+
+#include "supervisor/ctl/client/watcher.h"
+#include "supervisor/ctl/copy/leases.h"
+
+/* What the copier is doing, for showing progress. */
+struct copier_activity {
+    const char *what;
+    const char *unit;
+    uint64_t done;
+    uint64_t total; /* 0 if unknown. */
+};
+
+struct copier {
+    /*
+     * All changes up to this revision of the source have been written to the target, or are pending
+     * in the sink.
+     */
+    uint64_t revision;
+    /* True if the target had caught up with the source, and no key has changed since. */
+    bool is_equal;
+    uint64_t keys; /* Number of keys in the target when they were last counted. */
+    struct copier_activity activity;
+
+    struct copy_source source;
+    struct copy_sink sink;
+    struct copy_leases leases;
+    struct client_watcher watcher;
+    /* During the copy, the first key that has not been walked, in base64. Otherwise NULL. */
+    json_t *copied_end;
+    struct ms_instant changed_at; /* When the watch last delivered a change. */
+    struct ms_instant sync_leases_at;
+};
+
+/* Initializes a copier, which borrows both clients and the prefix. */
+void copier_init(struct copier *copier, const struct copy_source *source, struct client *target);
+
+/* Frees the copier's memory, and discards changes that have not been written. */
+void copier_fini(struct copier *copier);
+
+/* Counts the target's keys in the copied range, and stores the result in copier->keys. */
+int copier_count(struct copier *copier, struct ms_err *err);
+
+/*
+ * Writes all differences between the source and the target. It assumes nothing about the target's
+ * contents, and must succeed before the functions below are called.
+ */
+int copier_copy(struct copier *copier, struct ms_err *err);
+
+/*
+ * Returns true if a function of the copier failed with an error that copier_copy() can repair.
+ * Examples are a write with an unknown outcome, and changes that the source has compacted.
+ */
+bool copier_can_recover(int status);
+
+/* Applies the source's next changes, or waits briefly for them. Updates copier->is_equal. */
+int copier_follow(struct copier *copier, struct ms_err *err);
+
+/* Applies all changes of keys and leases that the source has made so far. */
+int copier_catch_up(struct copier *copier, struct ms_err *err);
+
+/* Receives the change that would make a key of the target equal to the source's key. */
+typedef int copier_difference_fn(void *ctx, const struct record *change, struct ms_err *err);
+
+/* Compares all keys while following the source, and reports the differences without fixing them. */
+int copier_verify(struct copier *copier, copier_difference_fn *on_difference, void *ctx,
+                  struct ms_err *err);
+
+#endif

@@ -1,0 +1,336 @@
+#include "supervisor/ctl/copy/leases.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/kv/import.h"
+#include "common/queue.h"
+
+/*
+ * A held lease lives for at least HOLD_S seconds, and for at least HOLD_TIMEOUTS times the timeout
+ * of a request. It is renewed when a quarter of that time has passed.
+ */
+#define HOLD_S        60
+#define HOLD_TIMEOUTS 6
+
+struct lease {
+    struct ms_id_node node;
+    uint64_t ttl_s;
+    uint64_t seen_round; /* The last round in which the source had the lease. */
+    /* A revision of the source by which the lease had ended, or 0 if it is not known to have. */
+    uint64_t ended_by;
+};
+
+static struct lease *lease_of(struct ms_hash_node *link)
+{
+    return MS_CONTAINER_OF(link, struct lease, node.link);
+}
+
+static struct lease *find(const struct copy_leases *leases, uint64_t id)
+{
+    struct ms_id_node *node = ms_hash_table_find_id(&leases->table, id);
+
+    return node != NULL ? lease_of(&node->link) : NULL;
+}
+
+static uint32_t hold_s(const struct copy_leases *leases)
+{
+    const uint64_t timeout_s = leases->sink->client->options.timeout_ms / 1000;
+
+    return (uint32_t)MIN(MAX(HOLD_S, HOLD_TIMEOUTS * timeout_s), UINT32_MAX);
+}
+
+static void schedule_renewal(struct copy_leases *leases)
+{
+    leases->renew_at = ms_clock_add_ms(ms_clock_now(), (uint64_t)hold_s(leases) * 1000 / 4);
+}
+
+void copy_leases_init(struct copy_leases *leases, const struct copy_source *source,
+                      struct copy_sink *sink)
+{
+    *leases = (struct copy_leases){.source = source, .sink = sink};
+    ms_hash_table_init(&leases->table, ms_hash_of_id);
+    schedule_renewal(leases);
+}
+
+static void free_lease(void *ctx, struct ms_hash_node *link)
+{
+    (void)ctx;
+    free(lease_of(link));
+}
+
+void copy_leases_fini(struct copy_leases *leases)
+{
+    ms_hash_table_each(&leases->table, free_lease, NULL);
+    ms_hash_table_fini(&leases->table);
+    leases->ended_count = 0;
+}
+
+/* ---- new leases ---- */
+
+static int remember(struct copy_leases *leases, const struct v3_import_lease *granted,
+                    struct ms_err *err)
+{
+    struct lease *lease = find(leases, (uint64_t)granted->id);
+
+    if (lease == NULL) {
+        lease = calloc(1, sizeof(*lease));
+        if (lease != NULL) {
+            lease->node.id = (uint64_t)granted->id;
+        }
+        if (lease == NULL || ms_hash_table_add(&leases->table, &lease->node.link) != MS_OK) {
+            free(lease);
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        }
+    }
+    leases->ended_count -= lease->ended_by != 0;
+    lease->ended_by = 0;
+    lease->ttl_s = granted->ttl;
+    lease->seen_round = leases->round;
+    return MS_OK;
+}
+
+/*
+ * Copies up to MS_IMPORT_ITEMS_MAX leases with distinct ids. A lease that has already ended in the
+ * source is copied only if keys need it, until their deletion arrives.
+ */
+static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, bool have_keys,
+                 struct ms_err *err)
+{
+    struct v3_import_lease grants[MS_IMPORT_ITEMS_MAX];
+    uint64_t ttls_s[MS_IMPORT_ITEMS_MAX];
+    size_t grant_count = 0;
+    int rc = MS_OK;
+
+    for (size_t i = 0; rc == MS_OK && i < count; i += CLIENT_REQUESTS_MAX) {
+        rc = copy_source_read_ttls(leases->source, ids + i, MIN(count - i, CLIENT_REQUESTS_MAX),
+                                   ttls_s + i, err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+        if (ttls_s[i] != 0 || have_keys) {
+            grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
+                                                           .ttl = MAX(ttls_s[i], 1),
+                                                           .hold = hold_s(leases),
+                                                           .action = V3_IMPORT_GRANT};
+            rc = remember(leases, &grants[grant_count++], err);
+        }
+    }
+    return rc == MS_OK ? copy_sink_write_leases(leases->sink, grants, grant_count, err) : rc;
+}
+
+static int by_number(const void *left, const void *right)
+{
+    const uint64_t one = *(const uint64_t *)left;
+    const uint64_t other = *(const uint64_t *)right;
+
+    return (one > other) - (one < other);
+}
+
+/* Sorts the ids, removes duplicates and the id 0, and returns the number of ids that remain. */
+static size_t make_distinct(uint64_t *ids, size_t count)
+{
+    size_t kept = 0;
+
+    qsort(ids, count, sizeof(*ids), by_number);
+    for (size_t i = 0; i < count; i++) {
+        if (ids[i] != (kept > 0 ? ids[kept - 1] : 0)) {
+            ids[kept++] = ids[i];
+        }
+    }
+    return kept;
+}
+
+int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    for (size_t at = 0; rc == MS_OK && at < keys->count;) {
+        uint64_t ids[MS_IMPORT_ITEMS_MAX];
+        size_t count = 0;
+
+        for (; at < keys->count && count < MS_IMPORT_ITEMS_MAX; at++) {
+            const struct record *key = &keys->at[at];
+            const struct lease *lease = key->lease != 0 ? find(leases, key->lease) : NULL;
+            /* A client can grant a new lease with the id of one that has ended. */
+            const bool is_copied =
+                lease != NULL && (lease->ended_by == 0 || key->mod_revision <= lease->ended_by);
+
+            if (key->lease != 0 && !is_copied) {
+                ids[count++] = key->lease;
+            }
+        }
+        rc = grant(leases, ids, make_distinct(ids, count), true, err);
+    }
+    return rc;
+}
+
+/* ---- requests for all leases ---- */
+
+struct selection {
+    struct v3_import_lease like; /* The hold and the action for each selected lease. */
+    uint64_t ended_by;           /* If not 0, selects only leases that ended by this revision. */
+    struct v3_import_lease *items;
+    size_t count;
+};
+
+static void select_lease(void *ctx, struct ms_hash_node *link)
+{
+    struct selection *selection = ctx;
+    const struct lease *lease = lease_of(link);
+
+    if (selection->ended_by == 0 ||
+        (lease->ended_by != 0 && lease->ended_by <= selection->ended_by)) {
+        struct v3_import_lease *item = &selection->items[selection->count++];
+
+        *item = selection->like;
+        item->id = (int64_t)lease->node.id;
+        item->ttl = lease->ttl_s;
+    }
+}
+
+/* Fills in the items of a selection. The caller must free them. */
+static int select_leases(const struct copy_leases *leases, struct selection *selection,
+                         struct ms_err *err)
+{
+    selection->items = calloc(leases->table.count + 1, sizeof(*selection->items));
+    if (selection->items == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    ms_hash_table_each(&leases->table, select_lease, selection);
+    return MS_OK;
+}
+
+static int renew(struct copy_leases *leases, uint32_t for_s, struct ms_err *err)
+{
+    struct selection all = {.like = {.hold = for_s, .action = V3_IMPORT_RENEW}};
+    int rc = select_leases(leases, &all, err);
+
+    schedule_renewal(leases);
+    if (rc == MS_OK) {
+        rc = copy_sink_write_leases(leases->sink, all.items, all.count, err);
+    }
+    free(all.items);
+    return rc;
+}
+
+int copy_leases_hold(struct copy_leases *leases, struct ms_err *err)
+{
+    return client_has_passed(leases->renew_at) ? renew(leases, hold_s(leases), err) : MS_OK;
+}
+
+int copy_leases_release(struct copy_leases *leases, struct ms_err *err)
+{
+    return renew(leases, 0, err);
+}
+
+int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err)
+{
+    struct selection ended = {.like.action = V3_IMPORT_REMOVE, .ended_by = revision};
+    int rc = leases->ended_count > 0 ? select_leases(leases, &ended, err) : MS_OK;
+
+    if (rc == MS_OK) {
+        rc = copy_sink_write_leases(leases->sink, ended.items, ended.count, err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < ended.count; i++) {
+        struct lease *lease = find(leases, (uint64_t)ended.items[i].id);
+
+        ms_hash_table_remove(&leases->table, &lease->node.link);
+        leases->ended_count--;
+        free(lease);
+    }
+    free(ended.items);
+    return rc;
+}
+
+/* ---- following the source ---- */
+
+/* Finds the copied leases that still exist in the source by asking for each of them. */
+static int ask_for_each(struct copy_leases *leases, struct ms_err *err)
+{
+    struct selection all = {.ended_by = 0};
+    int rc = select_leases(leases, &all, err);
+
+    for (size_t first = 0; rc == MS_OK && first < all.count; first += CLIENT_REQUESTS_MAX) {
+        const size_t count = MIN(all.count - first, CLIENT_REQUESTS_MAX);
+        uint64_t ids[CLIENT_REQUESTS_MAX];
+        uint64_t ttls_s[CLIENT_REQUESTS_MAX];
+
+        for (size_t i = 0; i < count; i++) {
+            ids[i] = (uint64_t)all.items[first + i].id;
+        }
+        rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
+        for (size_t i = 0; rc == MS_OK && i < count; i++) {
+            find(leases, ids[i])->seen_round = ttls_s[i] != 0 ? leases->round : 0;
+        }
+        rc = rc == MS_OK ? copy_leases_hold(leases, err) : rc;
+    }
+    free(all.items);
+    return rc;
+}
+
+/* Notes the listed leases that have been copied. Moves the others to the front and counts them. */
+static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t count)
+{
+    size_t new_count = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        struct lease *lease = find(leases, ids[i]);
+
+        if (lease != NULL && lease->ended_by == 0) {
+            lease->seen_round = leases->round;
+        } else if (leases->source->prefix.len_bytes == 0) {
+            ids[new_count++] = ids[i];
+        }
+    }
+    return make_distinct(ids, new_count);
+}
+
+struct ending {
+    struct copy_leases *leases;
+    uint64_t revision;
+};
+
+static void note_if_ended(void *ctx, struct ms_hash_node *link)
+{
+    const struct ending *ending = ctx;
+    struct lease *lease = lease_of(link);
+
+    if (lease->seen_round != ending->leases->round && lease->ended_by == 0) {
+        lease->ended_by = ending->revision;
+        ending->leases->ended_count++;
+    }
+}
+
+int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, void *ctx,
+                     struct ms_err *err)
+{
+    struct page now = {.revision = 0};
+    uint64_t *ids = NULL;
+    size_t count = 0;
+    int rc =
+        leases->cannot_list ? MS_EPERM : copy_source_list_leases(leases->source, &ids, &count, err);
+
+    leases->round++;
+    if (rc == MS_OK) {
+        count = note_listed(leases, ids, count);
+    } else if (rc == MS_EPERM) {
+        leases->cannot_list = true;
+        rc = ask_for_each(leases, err);
+    }
+    for (size_t done = 0; rc == MS_OK && done < count; done += MS_IMPORT_ITEMS_MAX) {
+        rc = on_progress(ctx, done, count, err);
+        if (rc == MS_OK) {
+            rc = grant(leases, ids + done, MIN(count - done, MS_IMPORT_ITEMS_MAX), false, err);
+        }
+    }
+    free(ids);
+    /* The keys of the missing leases have been deleted by the revision that is read next. */
+    if (rc == MS_OK) {
+        rc = copy_source_probe(leases->source, &now, err);
+    }
+    if (rc == MS_OK) {
+        ms_hash_table_each(&leases->table, note_if_ended, &(struct ending){leases, now.revision});
+    }
+    return rc;
+}

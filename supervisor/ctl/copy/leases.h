@@ -1,0 +1,59 @@
+/*
+ * Copies leases with their ids and TTLs, so that their holders can go on renewing them in the
+ * target. The functions return the same errors as client_call().
+ *
+ * Until they move, the holders renew their leases only in the source. Meanwhile this module holds
+ * the copies: it gives each at least a minute to live, whatever its TTL, and renews all of them in
+ * a few large requests. Short leases thus cost no more than long ones.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
+#define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
+
+#include "common/hash_table.h"
+#include "supervisor/ctl/copy/sink.h"
+#include "supervisor/ctl/copy/source.h"
+
+struct copy_leases {
+    const struct copy_source *source;
+    struct copy_sink *sink;
+    /* The copied leases. The target's limit on leases also limits this table. */
+    struct ms_hash_table table;
+    size_t ended_count; /* Number of copied leases that no longer exist in the source. */
+    uint64_t round;     /* Number of calls of copy_leases_sync(). */
+    bool cannot_list;   /* True if the source's user may not list the leases. */
+    struct ms_instant renew_at;
+};
+
+/* Initializes an empty set of copied leases. Borrows the source and the sink. */
+void copy_leases_init(struct copy_leases *leases, const struct copy_source *source,
+                      struct copy_sink *sink);
+
+/* Forgets the copied leases, which stay in the target. The struct can be reused. */
+void copy_leases_fini(struct copy_leases *leases);
+
+/* Copies the leases of the given keys, unless they have been copied already. */
+int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err);
+
+/*
+ * Finds the copied leases that have ended in the source. Unless the source is limited to a prefix,
+ * also copies all new leases, and reports the progress of that work.
+ */
+int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, void *ctx,
+                     struct ms_err *err);
+
+/*
+ * Removes the leases that had ended in the source by the given revision. The caller must have
+ * written all changes up to that revision to the target.
+ */
+int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err);
+
+/*
+ * Renews the copied leases if that is due. Returns MS_ENOENT if one has expired in the target,
+ * which has then deleted its keys.
+ */
+int copy_leases_hold(struct copy_leases *leases, struct ms_err *err);
+
+/* Stops holding the leases. Each then expires after its TTL, unless its holder renews it. */
+int copy_leases_release(struct copy_leases *leases, struct ms_err *err);
+
+#endif

@@ -1,0 +1,210 @@
+#include "supervisor/ctl/copy/sink.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/kv/command.h"
+#include "common/kv/import.h"
+
+/*
+ * The floor is a multiple of this number. It therefore changes rarely, and an import that is
+ * resumed chooses the same floor as before.
+ */
+#define FLOOR_STEP UINT64_C(1000000000)
+
+/* Maximum size of the keys and values in one write. This is below the default request limit. */
+#define WRITE_BYTES_MAX ((size_t)1 << 20)
+
+/* Maximum length of a key in an error message. */
+#define SHOWN_BYTES_MAX 200
+
+void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
+{
+    sink->floor = MAX(sink->floor, (source_revision / FLOOR_STEP + 2) * FLOOR_STEP);
+}
+
+int copy_sink_raise(struct copy_sink *sink, struct ms_err *err)
+{
+    const int rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_IMPORT,
+                                 &(struct v3_import_request){.floor = sink->floor}, err);
+
+    if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
+        return ms_err_set(err, MS_EVERSION, 0,
+                          "the target cannot take over the source's revisions; it must be a "
+                          "metastore cluster at cluster version 2 or later");
+    }
+    return rc == MS_EPERM && message_error_has(err, "permission denied")
+               ? ms_err_set(err, rc, 0, "permission denied: the target's user needs the root role")
+               : rc;
+}
+
+/* ---- keys ---- */
+
+int copy_sink_check_key(struct bytes key, struct ms_err *err)
+{
+    if (key.len_bytes <= MS_KEY_BYTES_MAX) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "cannot copy the key that starts with %.*s: it is longer than %d bytes; "
+                      "delete or rename it in the source",
+                      SHOWN_BYTES_MAX, key.data, MS_KEY_BYTES_MAX);
+}
+
+bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count)
+{
+    size_t size_bytes = sink->pending_bytes;
+
+    for (size_t i = 0; i < count; i++) {
+        /* A key that is created again needs its own write, so that its version starts over. */
+        if (json_object_getn(sink->deleted, changes[i].key.data, changes[i].key.len_bytes) !=
+            NULL) {
+            return false;
+        }
+        size_bytes += changes[i].key.len_bytes + changes[i].value.len_bytes;
+    }
+    return sink->pending.count + count <= MS_IMPORT_ITEMS_MAX && size_bytes <= WRITE_BYTES_MAX;
+}
+
+static struct v3_key_value key_value_of(const struct record *change)
+{
+    struct v3_key_value kv = {.key = bytes_to_span(change->key)};
+
+    if (!change->is_deletion) {
+        kv.value = bytes_to_span(change->value);
+        kv.create_revision = (int64_t)change->create_revision;
+        kv.version = (int64_t)change->version;
+        kv.lease = (int64_t)change->lease;
+    }
+    return kv;
+}
+
+int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err)
+{
+    struct v3_key_value kv = key_value_of(change);
+    const int rc = copy_sink_check_key(change->key, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (change->is_deletion) {
+        sink->deleted = sink->deleted != NULL ? sink->deleted : json_object();
+        if (json_object_setn_new_nocheck(sink->deleted, change->key.data, change->key.len_bytes,
+                                         json_true()) != 0) {
+            return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+        }
+    }
+    kv.mod_revision = (int64_t)change->mod_revision;
+    sink->pending_bytes += change->key.len_bytes + change->value.len_bytes;
+    return records_add(&sink->pending, &kv, change->is_deletion, err);
+}
+
+/* Orders pointers to pending changes by key, and the changes of one key from oldest to newest. */
+static int by_key(const void *left, const void *right)
+{
+    const struct record *one = *(const struct record *const *)left;
+    const struct record *other = *(const struct record *const *)right;
+    const int order = bytes_compare(one->key, other->key);
+
+    return order != 0 ? order : (one > other) - (one < other);
+}
+
+static int reject_large_value(const struct v3_key_value *kv, struct ms_err *err)
+{
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "cannot copy the key %.*s: its value of %zu bytes is too large for the "
+                      "target; raise --max-request-bytes on the target's members, and run the "
+                      "import again with --replace",
+                      (int)MIN(kv->key.len_bytes, SHOWN_BYTES_MAX), (const char *)kv->key.data,
+                      kv->value.len_bytes);
+}
+
+/* Writes sorted keys. Uses smaller requests if the target rejects one as too large. */
+static int write_keys(struct copy_sink *sink, struct v3_key_value *kvs, size_t count,
+                      struct ms_err *err)
+{
+    size_t part = count;
+    int rc = MS_OK;
+
+    for (size_t done = 0; rc == MS_OK && done < count;) {
+        const struct v3_import_request request = {
+            .floor = sink->floor, .kvs = {.items = kvs + done, .count = MIN(part, count - done)}};
+
+        rc = client_invoke(sink->client, CLIENT_ONCE, V3_CALL_IMPORT, &request, err);
+        if (rc == MS_OK) {
+            done += request.kvs.count;
+        } else if (rc == MS_ERANGE) {
+            part = request.kvs.count / 2;
+            rc = part > 0 ? MS_OK : reject_large_value(&kvs[done], err);
+        }
+    }
+    return rc;
+}
+
+int copy_sink_flush(struct copy_sink *sink, struct ms_err *err)
+{
+    const struct records *pending = &sink->pending;
+    const struct record *sorted[MS_IMPORT_ITEMS_MAX];
+    struct v3_key_value *kvs = calloc(pending->count + 1, sizeof(*kvs));
+    size_t count = 0;
+    int rc;
+
+    for (size_t i = 0; i < pending->count; i++) {
+        sorted[i] = &pending->at[i];
+    }
+    qsort((void *)sorted, pending->count, sizeof(const struct record *), by_key);
+    for (size_t i = 0; kvs != NULL && i < pending->count; i++) {
+        if (i + 1 == pending->count || bytes_compare(sorted[i]->key, sorted[i + 1]->key) != 0) {
+            kvs[count++] = key_value_of(sorted[i]);
+        }
+    }
+    rc = kvs != NULL ? write_keys(sink, kvs, count, err)
+                     : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    sink->written += rc == MS_OK ? pending->count : 0;
+    free(kvs);
+    copy_sink_fini(sink);
+    return rc;
+}
+
+void copy_sink_fini(struct copy_sink *sink)
+{
+    records_fini(&sink->pending);
+    json_decref(sink->deleted);
+    sink->deleted = NULL;
+    sink->pending_bytes = 0;
+}
+
+/* ---- leases ---- */
+
+static int by_id(const void *left, const void *right)
+{
+    const uint64_t one = (uint64_t)((const struct v3_import_lease *)left)->id;
+    const uint64_t other = (uint64_t)((const struct v3_import_lease *)right)->id;
+
+    return (one > other) - (one < other);
+}
+
+int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *leases, size_t count,
+                           struct ms_err *err)
+{
+    size_t part = MS_IMPORT_ITEMS_MAX;
+    int rc = MS_OK;
+
+    if (count > 0) {
+        qsort(leases, count, sizeof(*leases), by_id);
+    }
+    for (size_t done = 0; rc == MS_OK && done < count;) {
+        const struct v3_import_request request = {
+            .floor = sink->floor,
+            .leases = {.items = leases + done, .count = MIN(part, count - done)}};
+
+        rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_IMPORT, &request, err);
+        if (rc == MS_OK) {
+            done += request.leases.count;
+        } else if (rc == MS_ERANGE && request.leases.count > 1) {
+            part = request.leases.count / 2;
+            rc = MS_OK;
+        }
+    }
+    return rc;
+}

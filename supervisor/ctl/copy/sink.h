@@ -1,0 +1,56 @@
+/*
+ * The store that receives a copy. This module writes keys and leases to it with the Import call,
+ * which common/kv/import.h describes. The functions return the same errors as client_call().
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_SINK_H
+#define METASTORE_SUPERVISOR_CTL_COPY_SINK_H
+
+#include "supervisor/ctl/client/client.h"
+#include "supervisor/ctl/client/record.h"
+
+/* To initialize this struct, set the `client` field and zero all other fields. */
+struct copy_sink {
+    struct client *client;
+    uint64_t floor;         /* Every write raises the target's revision to at least this value. */
+    uint64_t written;       /* Number of changes that the target has acknowledged. */
+    struct records pending; /* The changes for the next write, oldest first. */
+    size_t pending_bytes;
+    json_t *deleted; /* The set of keys that a pending change deletes. */
+};
+
+/*
+ * Notes that the source has reached a revision. From the next write on, the target's revisions are
+ * at least a billion higher.
+ */
+void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
+
+/* Raises the target's revision without writing anything else. */
+int copy_sink_raise(struct copy_sink *sink, struct ms_err *err);
+
+/* Returns true if the changes can share one write with the pending changes. */
+bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
+
+/* Adds a copy of a change to the pending changes. Either it must fit, or none may be pending. */
+int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
+
+/*
+ * Writes the last pending change of each key, atomically if the target's size limit allows it.
+ * Returns MS_ENOENT if the target lacks a lease. If the target cannot store a key, the error names
+ * that key. No changes are pending afterwards, even on error.
+ */
+int copy_sink_flush(struct copy_sink *sink, struct ms_err *err);
+
+/* Discards the pending changes. The sink can be reused. */
+void copy_sink_fini(struct copy_sink *sink);
+
+/*
+ * Grants, renews or removes any number of leases with distinct ids. Sorts the array. Returns
+ * MS_ENOENT if a lease that should be renewed does not exist.
+ */
+int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *leases, size_t count,
+                           struct ms_err *err);
+
+/* Returns MS_EINVAL, and names the key, if a key is too long for the target. */
+int copy_sink_check_key(struct bytes key, struct ms_err *err);
+
+#endif

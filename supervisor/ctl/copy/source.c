@@ -1,0 +1,164 @@
+#include "supervisor/ctl/copy/source.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+
+/*
+ * A server may have to write a whole snapshot before it sends the first byte. The wait for that
+ * byte may therefore take this many times the timeout of a request.
+ */
+#define SNAPSHOT_START_TIMEOUTS 30
+
+int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
+{
+    const struct bytes first_key = {"\0", 1};
+    json_t *request = message_key(source->prefix.len_bytes > 0 ? source->prefix : first_key);
+
+    *out = (struct page){.revision = 0};
+    return scan_page(source->client, message_with(request, "count_only", json_true()), out, err);
+}
+
+int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
+                            struct ms_err *err)
+{
+    const struct v3_lease_leases_response *response;
+    struct page now;
+    /* etcd lists the leases from local state. A linearizable read brings that state up to date. */
+    int rc = copy_source_probe(source, &now, err);
+
+    if (rc == MS_OK) {
+        rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES,
+                           &(struct v3_lease_leases_request){}, err);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    response = source->client->response.fields;
+    *ids = calloc(response->leases.count + 1, sizeof(**ids));
+    if (*ids == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    for (*count = 0; *count < response->leases.count; ++*count) {
+        (*ids)[*count] = (uint64_t)response->leases.items[*count].id;
+    }
+    return MS_OK;
+}
+
+static void on_ttl(void *ctx, size_t index, const void *fields)
+{
+    const struct v3_lease_time_to_live_response *response = fields;
+    uint64_t *ttls_s = ctx;
+
+    ttls_s[index] = (uint64_t)MAX(response->granted_ttl, 0);
+}
+
+int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids, size_t count,
+                          uint64_t *ttls_s, struct ms_err *err)
+{
+    struct v3_lease_time_to_live_request requests[CLIENT_REQUESTS_MAX] = {{0}};
+
+    for (size_t i = 0; i < count; i++) {
+        requests[i].id = (int64_t)ids[i];
+    }
+    return client_invoke_all(source->client, V3_CALL_LEASE_TIME_TO_LIVE, requests, count, on_ttl,
+                             ttls_s, err);
+}
+
+int copy_source_has_users(const struct copy_source *source, bool *has_any, struct ms_err *err)
+{
+    json_t *users = NULL;
+    json_t *roles = NULL;
+    int rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_USER_LIST, json_object(),
+                         &users, err);
+
+    if (rc == MS_OK) {
+        rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_LIST, json_object(),
+                         &roles, err);
+    }
+    *has_any = json_object_get(users, "users") != NULL || json_object_get(roles, "roles") != NULL;
+    json_decref(roles);
+    json_decref(users);
+    return rc;
+}
+
+int copy_source_auth_revision(const struct copy_source *source, uint64_t *revision,
+                              struct ms_err *err)
+{
+    json_t *status = NULL;
+    const int rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS,
+                               json_object(), &status, err);
+
+    /* In etcd, enabling authentication does not change the auth revision. */
+    *revision = 2 * message_get(status, "authRevision") + message_is(status, "enabled");
+    json_decref(status);
+    return rc == MS_EVERSION ? MS_OK : rc;
+}
+
+struct download {
+    struct grpc_call *call;
+    int fd;
+    uint64_t done_bytes;
+    uint64_t total_bytes;
+    struct ms_instant give_up_at;
+};
+
+/* Waits briefly for the next part of the snapshot, and writes the part if it has arrived. */
+static int save_part(const struct client *client, struct download *download, struct ms_err *err)
+{
+    const struct connection_wait wait =
+        client_wait(client, ms_clock_add_ms(ms_clock_now(), CONNECTION_TICK_MS));
+    struct message message = {0};
+    struct bytes encoded;
+    int rc = grpc_receive(download->call, &wait, &encoded, err);
+
+    if (rc == MS_EAGAIN) {
+        return client_has_passed(download->give_up_at)
+                   ? ms_err_set(err, MS_EUNAVAILABLE, 0, "timed out waiting for the snapshot")
+                   : MS_OK;
+    }
+    if (rc == MS_OK) {
+        rc = message_decode(&message, &v3_snapshot_response_type, encoded, err);
+    }
+    if (rc == MS_OK) {
+        const struct v3_snapshot_response *part = message.fields;
+        const struct bytes blob = bytes_of_span(part->blob);
+
+        if (!ms_file_write_at(download->fd, blob.data, blob.len_bytes,
+                              (off_t)download->done_bytes)) {
+            rc = ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
+        }
+        download->done_bytes += blob.len_bytes;
+        download->total_bytes = download->done_bytes + part->remaining_bytes;
+        download->give_up_at = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
+    }
+    message_fini(&message);
+    return grpc_is_complete(download->call) && rc == MS_EUNAVAILABLE ? MS_OK : rc;
+}
+
+int copy_source_save_snapshot(const struct copy_source *source, int fd,
+                              copy_progress_fn *on_progress, void *ctx, struct ms_err *err)
+{
+    const struct client *client = source->client;
+    const uint64_t start_ms = MIN(client->options.timeout_ms, UINT32_MAX) * SNAPSHOT_START_TIMEOUTS;
+    struct download download = {.fd = fd, .give_up_at = ms_clock_add_ms(ms_clock_now(), start_ms)};
+    struct grpc_channel *channel = NULL;
+    int rc = grpc_channel_create(&client->options.tls, &channel, err);
+
+    if (rc == MS_OK) {
+        rc = client_begin_stream(client, channel, V3_CALL_SNAPSHOT, &(struct v3_snapshot_request){},
+                                 &download.call, err);
+    }
+    while (rc == MS_OK && !grpc_is_complete(download.call)) {
+        rc = save_part(client, &download, err);
+        if (rc == MS_OK) {
+            rc = on_progress(ctx, download.done_bytes, download.total_bytes, err);
+        }
+    }
+    grpc_end(download.call);
+    grpc_channel_destroy(channel);
+    return rc;
+}

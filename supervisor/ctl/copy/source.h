@@ -1,0 +1,46 @@
+/*
+ * The store that is copied: a running etcd or metastore. This module only reads from it. The
+ * functions return the same errors as client_call().
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
+#define METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
+
+#include "supervisor/ctl/client/scan.h"
+
+struct copy_source {
+    struct client *client;
+    struct bytes prefix; /* Only the keys with this prefix are copied. */
+};
+
+/* Reads the source's current revision and cluster id into *out, without reading any keys. */
+int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err);
+
+/* Sets *ids to a new array with the ids of all leases. The caller must free the array. */
+int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
+                            struct ms_err *err);
+
+/*
+ * Reads the granted TTLs of up to CLIENT_REQUESTS_MAX leases. The TTL of a lease that does not
+ * exist is 0.
+ */
+int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids, size_t count,
+                          uint64_t *ttls_s, struct ms_err *err);
+
+/* Sets *has_any to true if the source has a user or a role. Requires the root role. */
+int copy_source_has_users(const struct copy_source *source, bool *has_any, struct ms_err *err);
+
+/*
+ * Reads a number that changes with every change of the users and roles. The number is 0 if the
+ * source is too old to report it.
+ */
+int copy_source_auth_revision(const struct copy_source *source, uint64_t *revision,
+                              struct ms_err *err);
+
+/* Is called regularly during a long operation, which ends if the result is not MS_OK. */
+typedef int copy_progress_fn(void *ctx, uint64_t done, uint64_t total, struct ms_err *err);
+
+/* Writes a snapshot of the source to a file, and reports the progress in bytes. */
+int copy_source_save_snapshot(const struct copy_source *source, int fd,
+                              copy_progress_fn *on_progress, void *ctx, struct ms_err *err);
+
+#endif

@@ -1,0 +1,45 @@
+/*
+ * Copies users, roles and permissions. The functions return the same errors as client_call().
+ *
+ * No call of etcd's API returns a password hash. This module therefore saves a snapshot of the
+ * source in a temporary file, and has the offline helper read the users and roles from it.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_USERS_H
+#define METASTORE_SUPERVISOR_CTL_COPY_USERS_H
+
+#include "supervisor/ctl/copy/source.h"
+
+/* To initialize this struct, set the fields before the blank line and zero the others. */
+struct copy_users {
+    const struct copy_source *source;
+    struct client *target;
+    bool may_replace;              /* If true, the target's own users and roles are overwritten. */
+    copy_progress_fn *on_download; /* Receives the progress of the snapshot, in bytes. */
+    copy_progress_fn *on_write;    /* Receives the number of changes that have been written. */
+    void (*warn)(void *ctx, const char *text);
+    void *ctx;
+
+    bool is_denied;       /* True if the source's user may not read the users and roles. */
+    bool source_has_auth; /* True if authentication is enabled in the source. */
+    bool target_has_auth;
+    uint64_t auth_revision; /* The source's auth revision at the last copy, or 0 if unknown. */
+    struct buffer changes;  /* The source's users and roles at the last copy. */
+    /* The names of the users and of the roles that were copied, as sets. */
+    json_t *user_names;
+    json_t *role_names;
+};
+
+/*
+ * Makes the target's users and roles equal to the source's. Does nothing if they have not changed
+ * since the last call. Keeps the users and roles that only the target ever had, and the target's
+ * administrators if it has authentication enabled.
+ */
+int copy_users_sync(struct copy_users *users, struct ms_err *err);
+
+/* Enables authentication in the target if the source had it enabled at the last copy. */
+int copy_users_enable(const struct copy_users *users, struct ms_err *err);
+
+/* Frees the struct's memory. */
+void copy_users_fini(struct copy_users *users);
+
+#endif

@@ -1,0 +1,121 @@
+"""Tests of what a live migration preserves: revisions, locks, leases, users and large values."""
+import os
+import signal
+
+from fixture import COMPACTED, CTL, FAILED, NODE, NOT_FOUND, NodeCase, free_ports, needs_etcd, until
+
+
+class Migration(NodeCase):
+    def follow(self, *args):
+        """Starts an import, and waits until it has caught up."""
+        migration = self.spawn(CTL, "import", "--from", *args)
+        self.assertRegex(migration.line(), "^state copied")
+        self.assertRegex(migration.line(), "^state equal")
+        return migration
+
+    def test_revisions_never_go_backward_even_if_the_import_is_killed(self):
+        source = ("-e", self.node.url)
+        for key, value in [("/lock/z", "holder"), ("/lock/a", "waiter"), ("/same", "1"), ("/same", "2")]:
+            self.ctl("put", key, value)
+        self.start_cluster(1)
+        self.ctl("put", "/same", "2")
+        migration = self.follow(self.node.url, "--replace")
+        last = int(self.raw(*source, "put", "/lock/z", "changed"))
+        self.assertRegex(migration.line(), f"^state equal.*revision {last}$")
+        migration.kill()
+        migration.status()
+
+        last = int(self.raw(*source, "put", "/unseen", ""))
+        for old, new in zip(self.json(*source, "list"), self.json("list")):
+            self.assertGreater(new["mod_revision"], last)
+            self.assertEqual(new, old | {"mod_revision": new["mod_revision"]})
+        self.ctl("watch", "/", f"--since={last + 1}", status=COMPACTED)
+        self.assertGreater(int(self.raw("lock", "/other", "--", "printenv", "METASTORECTL_REVISION")), last)
+
+        before = self.json("list")
+        self.ctl("import", "--from", self.node.url, "--replace", "--once")
+        self.assertEqual(self.json("list")[:-1], before)
+        self.assertEqual(self.content(), self.content(*source))
+
+    def test_leases_are_held_until_the_import_ends(self):
+        source = ("-e", self.node.url)
+        unused, revoked = (self.raw("lease", "grant", "600") for _ in range(2))
+        self.ctl("put", "/revoked", "", "--lease", revoked)
+        self.start_cluster(1)
+        migration = self.spawn(CTL, "import", "--from", self.node.url, "--timeout=1000")
+        self.assertRegex(migration.line(), "^state copied")
+        held = self.json("lease", "show", unused)[0]
+        self.assertEqual(held["ttl"], 600)
+        self.assertGreater(held["remaining"], 600)
+
+        self.ctl(*source, "lease", "revoke", revoked)
+        late = self.raw(*source, "lease", "grant", "700")
+        until(lambda: sorted(lease["lease"] for lease in self.json("lease", "list")) == sorted([unused, late]))
+        self.assertEqual(migration.stop(), 0)
+        self.assertLessEqual(self.json("lease", "show", unused)[0]["remaining"], 600)
+        self.ctl("get", "/revoked", status=NOT_FOUND)
+
+    def test_a_lease_that_the_target_has_lost_is_copied_again_with_its_keys(self):
+        lease = self.raw("lease", "grant", "600")
+        self.ctl("put", "/k", "v", "--lease", lease)
+        self.start_cluster(1)
+        migration = self.follow(self.node.url)
+        self.ctl("lease", "revoke", lease)
+        self.ctl("-e", self.node.url, "put", "/other", "")
+        self.assertRegex(migration.line(), "^state copied, keys 2")
+        self.assertEqual(migration.stop(), 0)
+        self.assertEqual(self.content(), self.content("-e", self.node.url))
+
+    def test_the_largest_value_is_copied_and_a_larger_one_is_named(self):
+        source, = self.start_cluster(1, "--max-request-bytes=64K")
+        for key in "ab":
+            self.ctl("put", key, stdin="v" * (16 * 1024 - 16))
+        self.ctl("put", "c/large", stdin="v" * 20_000)
+        self.start_cluster(1, "--max-request-bytes=16K")
+        self.ctl("import", "--from", source.url, "--once", status=FAILED)
+        self.assertRegex(self.stderr, "c/large.*--max-request-bytes")
+        self.assertEqual(self.raw("list").split(), ["a", "b"])
+
+    def test_clusters_with_the_same_id_are_told_apart_and_a_stall_is_shown(self):
+        peer, *ports = free_ports(3)
+        nodes = [self.start_server(NODE, f"--port={port}", f"--cluster=http://127.0.0.1:{peer}", "--memory-limit=512M",
+                                   f"--data-dir={port}", f"--memory-dir={self.dir}", "--liveness-deadline=10m")
+                 for port in ports]
+        source, target = (f"127.0.0.1:{port}" for port in ports)
+        self.ctl("-e", source, "put", "k", "v")
+        nodes[0].socket = f"{self.dir}/{ports[0]}/1/admin.sock"
+        apid = next(w["pid"] for w in self.json("-S", nodes[0].socket, "status")[0]["workers"] if w["name"] == "apid")
+        os.kill(apid, signal.SIGSTOP)
+        try:
+            migration = self.spawn("sh", "-c", 'exec "$@" 2>&1', "sh", CTL, "import", "--from", source, "--once",
+                                   "-e", target)
+            self.assertRegex(migration.line(), r"^connecting, .* \d+ s$")
+        finally:
+            os.kill(apid, signal.SIGCONT)
+        self.assertEqual(migration.status(), 0)
+        self.assertEqual(self.raw("-e", target, "get", "k"), "v")
+
+    @needs_etcd
+    def test_users_come_from_an_etcd_with_certificates_and_without_a_gateway(self):
+        self.execute("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                     "-subj", "/CN=root", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key", "-out", "cert")
+        etcd = self.start_etcd("--cert-file=cert", "--key-file=key", "--trusted-ca-file=cert", "--client-cert-auth",
+                               "--enable-grpc-gateway=false", scheme="https")
+
+        def change(*lines):
+            for line in lines:
+                self.execute("etcdctl", "--endpoints", etcd, "--cacert=cert", "--cert=cert", "--key=key", *line.split())
+
+        change("put /app/k v", "user add root:rootpw", "user add alice:old", "user add gone:pw", "role add app",
+               "role grant-permission app read /app/ --prefix", "user grant-role alice app", "auth enable")
+        migration = self.follow(etcd, "--from-cacert=cert", "--from-cert=cert", "--from-key=key")
+        self.assertEqual(self.raw("user", "list").split(), ["alice", "gone", "root"])
+        change("user delete gone")
+        self.execute("etcdctl", "--endpoints", etcd, "--cacert=cert", "--cert=cert", "--key=key", "user", "passwd",
+                     "alice", "--interactive=false", stdin="new\n")
+        self.assertEqual(migration.stop(), 0)
+
+        self.assertEqual(self.raw("--user=alice:new", "get", "/app/k"), "v")
+        self.assertEqual(self.raw("--user=root:rootpw", "user", "list").split(), ["alice", "root"])
+        for denied in ("get /app/k", "--user=alice:old get /app/k", "--user=alice:new put /app/k w"):
+            self.ctl(*denied.split(), status=FAILED)
