@@ -34,6 +34,12 @@ class Members(Case):
         self.execute(*self.command(name, *options), status=status)
         self.assertIn(text, self.stderr)
 
+    def join_fails(self, text, name, *options):
+        """Tries again while the cluster is too slow to respond within the short timeout."""
+        timeouts = iter(100 * 2**step for step in range(10))
+        until(lambda: self.execute(*self.command(name, *options, f"--request-timeout={next(timeouts)}"), status=FAILED)
+              or text in self.stderr)
+
     def call(self, name, path, **request):
         url = f"http://127.0.0.1:{self.port[name]}/v3/{path}"
         try:
@@ -102,10 +108,10 @@ class Members(Case):
             key.write(os.urandom(32))
         tls = "--cluster-key-file=key"
         join = (self.listing("ab"), "--join", tls)
-        impatient = "--request-timeout=100"
-        self.fails("no other member in --initial-cluster responded", "b", *join, impatient)
+        self.join_fails("no other member in --initial-cluster responded", "b", *join)
         self.start("a", self.listing("a"), tls, "--max-learners=2")
         self.header("a")
+        self.join_fails("no member of the cluster has the peer URL", "b", *join)
         self.ctl("-S", "a", "member", "add", "90", self.peer["c"], "--learner")
         self.assertEqual(self.add("b", "a", isLearner=True)["member"]["ID"], "91")
         self.assertIn("too many learner", self.add("d", "a", isLearner=True)["message"])
@@ -119,6 +125,8 @@ class Members(Case):
         node = self.start("b", self.listing("b"), tls)
         until(lambda: "members" in self.call("a", "cluster/member/promote", ID=91))
         self.assertEqual(self.header("b")["member_id"], 91)
+        self.join_fails("has already been bootstrapped", "b", *join, "--node-dir=empty", f"--port={self.port['d']}",
+                        f"--listen-peer-urls={self.peer['d']}")
         self.ctl("-S", "a", "member", "remove", "91")
         self.assertEqual(node.status(), 0)
 
