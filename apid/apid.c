@@ -101,6 +101,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                             .metrics = store->metrics,
                                             .status_page = store->status_page,
                                             .token_ttl_ms = apid->token_ttl_ms,
+                                            .ignores_certificates = apid->ignores_certificates,
                                             .bcrypt_cost = apid->bcrypt_cost},
                      &apid->auth, err);
     if (rc != MS_OK) {

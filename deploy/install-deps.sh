@@ -9,7 +9,7 @@ set -eu
 
 build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
 liblmdb-dev libsodium-dev libjansson-dev libxxhash-dev libzstd-dev zlib1g-dev libinih-dev
-libsystemd-dev libseccomp-dev libssl-dev libcrypt-dev procps"
+libyaml-dev libsystemd-dev libseccomp-dev libssl-dev libcrypt-dev procps"
 [ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
 
 print=false

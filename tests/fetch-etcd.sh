@@ -3,7 +3,8 @@
 #
 # Unpacks Debian's etcd and etcdctl into DIR, for the compatibility tests and the benchmark. The
 # packages are not installed, because installing etcd-server would start a system service. apt
-# verifies the download, and uses private package lists so that root is not needed.
+# verifies the download, and uses private package lists so that root is not needed. DIR also gets
+# Debian's systemd unit and /etc/default/etcd, as etcd.service and etcd.default.
 set -eu
 mkdir -p "$(dirname "$1")"
 work=$(realpath "$(mktemp -d "$1.XXXXXX")")
@@ -24,4 +25,6 @@ fi
 for package in "$work"/*.deb; do
     dpkg-deb --extract "$package" "$work/root"
 done
+cp "$(find "$work/root" -name etcd.service)" "$work/root/usr/bin/etcd.service"
+cp "$work/root/etc/default/etcd" "$work/root/usr/bin/etcd.default"
 mv -T "$work/root/usr/bin" "$1"

@@ -90,7 +90,7 @@ static struct identity identify_certificate(const struct auth *auth, const struc
     struct request_text name = {0};
     const struct ms_auth_row *user;
 
-    if (state->count > 0 || !auth->has_caught_up) {
+    if (!auth->options.ignores_certificates && (state->count > 0 || !auth->has_caught_up)) {
         name = http_client_name(exchange);
     }
     if (name.len_bytes == 0) {

@@ -25,7 +25,8 @@ struct auth_options {
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     uint64_t token_ttl_ms;
-    uint32_t bcrypt_cost; /* cost of new password hashes, or 0 to use Argon2id */
+    uint32_t bcrypt_cost;      /* cost of new password hashes, or 0 to use Argon2id */
+    bool ignores_certificates; /* a client certificate does not identify a user */
 };
 
 /*

@@ -277,7 +277,10 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
                           "not enough space in %s: only %" PRIu64 " bytes are available", parent,
                           available);
     }
+    /* On disk, the kernel can evict the file's pages, so the quota may exceed the cgroup's limit.
+     */
     if (options->limit_bytes == 0 && options->data_bytes_max != 0 &&
+        (dir->fallback_reason == NULL || options->wanted_bytes == 0) &&
         dir->limit_bytes > options->data_bytes_max) {
         dir->limit_bytes = options->data_bytes_max;
     }
@@ -293,7 +296,13 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
                                           const struct memory_state_dir_options *options)
 {
     struct stat checkpoint;
+    struct statvfs disk;
 
+    if (options->limit_bytes == 0 && dir->base.in_use.epoch == 0 &&
+        dir->limit_bytes < options->wanted_bytes && statvfs(dir->node_dir, &disk) == 0 &&
+        (uint64_t)disk.f_bavail * disk.f_frsize / 3 > dir->limit_bytes) {
+        return "the memory directory or the cgroup is too small for --quota-backend-bytes";
+    }
     if (options->files_bytes_max != 0 &&
         (options->limit_bytes > options->files_bytes_max ||
          (stat(dir->checkpoint_path, &checkpoint) == 0 &&

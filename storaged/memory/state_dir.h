@@ -34,6 +34,11 @@ struct memory_state_dir_options {
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     /*
+     * The --quota-backend-bytes option, or 0. If limit_bytes is 0 and memory cannot hold this much,
+     * a new state is kept in node_dir, provided that the disk has more space.
+     */
+    uint64_t wanted_bytes;
+    /*
      * Two limits that are derived from the cgroup's memory limit. 0 means no limit. files_bytes_max
      * limits the total size of the engine's files in tmpfs. data_bytes_max is an upper bound on the
      * default value of --memory-limit.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs Patroni with three PostgreSQL servers against three metastore nodes.
+"""Runs Patroni with three PostgreSQL servers against three metastore nodes, started with etcd's flags.
 
 Usage: patroni_cluster.py BUILD SECONDS
 
@@ -132,12 +132,18 @@ def kill_a_worker(build, work, rng):
 def run(build, seconds, work, stack):
     ports = map(int, subprocess.check_output([os.path.join(HERE, "free_ports.py"), "12"]).split())
     store = [next(ports) for _ in range(3)]
-    peers = ",".join(f"http://127.0.0.1:{next(ports)}" for _ in store)
+    peers = [f"http://127.0.0.1:{next(ports)}" for _ in store]
+    cluster = ",".join(f"{number}={peer}" for number, peer in enumerate(peers, 1))
     log = stack.enter_context(open(os.path.join(work, "store.log"), "ab"))
-    for number, port in enumerate(store, 1):
+    for number, (port, peer) in enumerate(zip(store, peers), 1):
+        url = f"http://127.0.0.1:{port}"
         node = stack.enter_context(subprocess.Popen(
-            [os.path.join(build, "metastore"), "--id", str(number), "--cluster", peers, "--port", str(port),
-             "--data-dir", os.path.join(work, "store")], stderr=log))
+            [os.path.join(build, "compat", "etcd"), "--name", str(number),
+             "--data-dir", os.path.join(work, "store", str(number)),
+             "--listen-client-urls", url, "--advertise-client-urls", url,
+             "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+             "--initial-cluster", cluster, "--initial-cluster-state", "new",
+             "--initial-cluster-token", "patroni", "--auto-compaction-retention", "1"], stderr=log))
         stack.callback(node.terminate)
     until("the store is ready", lambda: all(request(port, "/readyz") for port in store))
     until("the cluster supports users", lambda: all(

@@ -80,9 +80,17 @@ def metric_reference(sample):
     return f"\n{table(['Metric', 'Type', 'Description'], sorted(rows, key=lambda row: row[0].strip('`')))}\n"
 
 
-def generate(options, sample):
+def etcd_flag_reference(tables):
+    rows = [line.split("\t") for line in subprocess.check_output([tables, "etcd-flags"], text=True).splitlines()]
+    rows = [[f"`--{name}`", f"`{default}`" if default else "", re.sub(r"--[a-z-]+|ETCD_\*", r"`\g<0>`", text)]
+            for name, default, text in rows]
+    return f"\n{table(['Flag', 'Default', 'In metastore'], rows)}\n"
+
+
+def generate(tables, options, sample):
     """Returns the up-to-date text of each page that contains a reference."""
-    references = {GUIDES / "configuration.md": option_reference(options), GUIDES / "metrics.md": metric_reference(sample)}
+    references = {GUIDES / "configuration.md": option_reference(options), GUIDES / "metrics.md": metric_reference(sample),
+                  GUIDES / "etcd-flags.md": etcd_flag_reference(tables)}
     pages = {}
     for path, reference in references.items():
         before, after = GENERATED.split(read(path))
@@ -139,7 +147,7 @@ def main():
         problems = list(check_installed_links(pathlib.Path(path)))
     else:
         options, sample = load_options(path), subprocess.check_output([path, "metrics"], text=True)
-        pages = generate(options, sample)
+        pages = generate(path, options, sample)
         if command == "write":
             for page, text in pages.items():
                 page.write_text(text, encoding="utf-8")

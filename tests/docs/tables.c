@@ -2,7 +2,8 @@
  * Prints the server's option table or its metrics, as input for tests/docs/docs.py.
  *
  * "tables options" prints one line of tab-separated fields per option. "tables metrics" prints a
- * sample of /metrics that contains every metric.
+ * sample of /metrics that contains every metric. "tables etcd-flags" prints one line per flag of
+ * etcd.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 
 #include "common/config/options.h"
 #include "common/ipc/metrics.h"
+#include "supervisor/etcd/flags.h"
 
 static int print_options(void)
 {
@@ -20,6 +22,20 @@ static int print_options(void)
                      option->metavar, option->default_value, option->min, option->max,
                      (option->traits & (MS_OPTION_RELOADS | MS_OPTION_TLS)) != 0,
                      (option->traits & MS_OPTION_HIDDEN) != 0, option->help);
+    }
+    return 0;
+}
+
+static int print_etcd_flags(void)
+{
+    const struct etcd_flag *flag;
+
+    for (size_t i = 0; (flag = etcd_flag_at(i)) != NULL; i++) {
+        char description[ETCD_FLAG_DESCRIPTION_BYTES];
+
+        etcd_flag_describe(flag, description);
+        (void)printf("%s\t%s\t%s\n", flag->name,
+                     flag->treatment == ETCD_REJECTED ? "" : flag->usual, description);
     }
     return 0;
 }
@@ -60,6 +76,9 @@ int main(int argc, char *argv[])
     if (argc == 2 && strcmp(argv[1], "metrics") == 0) {
         return print_metrics();
     }
-    (void)fputs("usage: tables options|metrics\n", stderr);
+    if (argc == 2 && strcmp(argv[1], "etcd-flags") == 0) {
+        return print_etcd_flags();
+    }
+    (void)fputs("usage: tables options|metrics|etcd-flags\n", stderr);
     return 2;
 }

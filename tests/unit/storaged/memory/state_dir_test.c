@@ -600,3 +600,26 @@ Test(memory_state_dir, a_fatal_signal_sets_the_crash_marker)
     state_dir_close(dir, false);
     fixture_fini(&fixture);
 }
+
+Test(memory_state_dir, a_new_state_is_kept_on_disk_if_only_the_disk_can_hold_the_quota)
+{
+    struct state_dir *dir;
+    struct fixture fixture;
+
+    fixture_init(&fixture);
+    fixture.options.limit_bytes = 0;
+    fixture.options.data_bytes_max = 8 << 20;
+    fixture.options.wanted_bytes = 9 << 20;
+    dir = open_fixture(&fixture);
+    cr_assert_not_null(memory_state_dir_fallback_reason(dir));
+    cr_assert_geq(memory_state_dir_limit_bytes(dir), fixture.options.wanted_bytes);
+    state_dir_close(dir, true);
+
+    fixture.options.wanted_bytes = 8 << 20;
+    leave_store(&fixture);
+    fixture.options.wanted_bytes = 9 << 20;
+    dir = open_fixture(&fixture);
+    cr_assert_null(memory_state_dir_fallback_reason(dir), "an existing state stays in memory");
+    state_dir_close(dir, true);
+    fixture_fini(&fixture);
+}

@@ -1,0 +1,305 @@
+#include "supervisor/etcd/flags.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#define COPY(name, type, option, usual, note)             \
+    {                                                     \
+        name, ETCD_##type, ETCD_COPY, option, usual, note \
+    }
+#define LIMIT(name, type, option, usual, note)             \
+    {                                                      \
+        name, ETCD_##type, ETCD_LIMIT, option, usual, note \
+    }
+#define DERIVED(name, type, option, usual, note)             \
+    {                                                        \
+        name, ETCD_##type, ETCD_DERIVED, option, usual, note \
+    }
+#define ALIAS(name, type, flag)                     \
+    {                                               \
+        name, ETCD_##type, ETCD_ALIAS, flag, "", "" \
+    }
+#define BUILTIN(name, type, note)                     \
+    {                                                 \
+        name, ETCD_##type, ETCD_BUILTIN, "", "", note \
+    }
+#define IGNORED(name, type, usual, note)                 \
+    {                                                    \
+        name, ETCD_##type, ETCD_IGNORED, "", usual, note \
+    }
+#define REJECTED(name, type, usual, note)                 \
+    {                                                     \
+        name, ETCD_##type, ETCD_REJECTED, "", usual, note \
+    }
+/* The name that a flag had before etcd 3.6. */
+#define EXPERIMENTAL(name, type) ALIAS("experimental-" name, type, name)
+
+#define NO_DISCOVERY "metastore has no discovery. List the members in --initial-cluster instead."
+#define NO_V2        "metastore has no v2 API. Remove the flag if all clients use the v3 API."
+#define NO_PEER_CLIENT_CERT \
+    "A member uses --peer-cert-file in both directions. Use one certificate that is valid for servers and clients."
+#define STATE_CHECKS "The members always compare hashes of their state."
+#define LEASE_TTLS   "The remaining TTLs of leases are always recorded."
+
+/* clang-format off */
+static const struct etcd_flag flags[] = {
+    /* The program */
+    DERIVED("config-file", STRING, "", "", "Reads the flags from a YAML file, and ignores all other flags and ETCD_* variables."),
+    DERIVED("version", BOOL, "", "", "Prints the version and exits."),
+
+    /* The member */
+    COPY("name", STRING, "name", "default", ""),
+    DERIVED("data-dir", STRING, "node-dir", "", "The default is NAME.etcd."),
+    COPY("wal-dir", STRING, "wal-dir", "", ""),
+    COPY("listen-peer-urls", LIST, "listen-peer-urls", "http://localhost:2380", ""),
+    COPY("listen-client-urls", LIST, "listen-client-urls", "http://localhost:2379", ""),
+    DERIVED("listen-client-http-urls", LIST, "", "", "Adds to --listen-client-urls. Every client URL serves both HTTP and gRPC."),
+    COPY("listen-metrics-urls", LIST, "listen-metrics", "", ""),
+    DERIVED("snapshot-count", UINT, "snapshot-count", "", "0 selects the default, 10000."),
+    LIMIT("snapshot-catchup-entries", UINT, "snapshot-catch-up-entries", "", ""),
+    COPY("heartbeat-interval", UINT, "heartbeat-interval", "100", ""),
+    COPY("election-timeout", UINT, "election-timeout", "1000", ""),
+    DERIVED("quota-backend-bytes", INT, "quota-backend-bytes", "0", "0 means 2 GiB, and a negative value means no quota."),
+    DERIVED("auto-compaction-mode", STRING, "", "periodic", "Selects how --auto-compaction-retention is read: periodic or revision."),
+    DERIVED("auto-compaction-retention", STRING, "", "0", "The history to keep: a number of hours, a duration, or a number of revisions. With 0, history is compacted only if space runs out."),
+    LIMIT("max-txn-ops", UINT, "max-txn-ops", "", ""),
+    LIMIT("max-request-bytes", UINT, "max-request-bytes", "", ""),
+    DERIVED("max-concurrent-streams", UINT, "max-concurrent-streams", "", "The default is 10000, and 0 selects the highest limit."),
+    LIMIT("grpc-keepalive-min-time", DURATION, "grpc-keepalive-min-time", "5s", ""),
+    LIMIT("grpc-keepalive-interval", DURATION, "grpc-keepalive-interval", "2h", ""),
+    LIMIT("grpc-keepalive-timeout", DURATION, "grpc-keepalive-timeout", "20s", ""),
+    DERIVED("watch-progress-notify-interval", DURATION, "watch-progress-notify-interval", "", "0 selects the default, 10m."),
+
+    /* The cluster */
+    COPY("initial-advertise-peer-urls", LIST, "advertise-peer-urls", "http://localhost:2380", ""),
+    COPY("advertise-client-urls", LIST, "advertise", "http://localhost:2379", ""),
+    DERIVED("initial-cluster", LIST, "initial-cluster", "", "The default is this member alone."),
+    DERIVED("initial-cluster-state", STRING, "join", "new", "The value is new or existing."),
+    COPY("initial-cluster-token", STRING, "cluster-token", "etcd-cluster", ""),
+    COPY("strict-reconfig-check", BOOL, "strict-reconfig-check", "true", ""),
+    LIMIT("max-learners", INT, "max-learners", "1", ""),
+    COPY("force-new-cluster", BOOL, "force-new-cluster", "", ""),
+    IGNORED("pre-vote", BOOL, "true", "Pre-vote is always on."),
+
+    /* TLS for clients */
+    COPY("cert-file", STRING, "tls-cert", "", ""),
+    COPY("key-file", STRING, "tls-key", "", ""),
+    COPY("trusted-ca-file", STRING, "tls-client-ca", "", "As in etcd, clients must then present a certificate."),
+    COPY("client-cert-auth", BOOL, "tls-client-login", "false", "Requires --trusted-ca-file."),
+    COPY("client-crl-file", STRING, "tls-client-crl", "", ""),
+    COPY("auto-tls", BOOL, "auto-tls", "", ""),
+    DERIVED("cipher-suites", LIST, "tls-cipher-suites", "", "Applies only to clients, because peers use TLS 1.3."),
+    COPY("tls-min-version", STRING, "tls-min-version", "", ""),
+    REJECTED("tls-max-version", STRING, "TLS1.3", "TLS 1.3 cannot be turned off."),
+    REJECTED("client-cert-allowed-hostname", LIST, "", "metastore cannot restrict clients by the name in their certificate. Use a separate CA, or users and roles."),
+    IGNORED("client-cert-file", STRING, "", "The node never connects to its own client port."),
+    IGNORED("client-key-file", STRING, "", ""),
+    IGNORED("self-signed-cert-validity", UINT, "", ""),
+
+    /* TLS between peers */
+    COPY("peer-cert-file", STRING, "peer-tls-cert", "", ""),
+    COPY("peer-key-file", STRING, "peer-tls-key", "", ""),
+    COPY("peer-trusted-ca-file", STRING, "peer-tls-ca", "", "Required with --peer-cert-file."),
+    DERIVED("peer-client-cert-auth", BOOL, "", "", "With --peer-cert-file, peers must always present a certificate."),
+    COPY("peer-crl-file", STRING, "peer-tls-crl", "", ""),
+    COPY("peer-cert-allowed-cn", LIST, "peer-tls-allowed-names", "", "An alternative name matches too."),
+    COPY("peer-cert-allowed-hostname", LIST, "peer-tls-allowed-names", "", "The common name matches too."),
+    COPY("peer-auto-tls", BOOL, "peer-auto-tls", "", ""),
+    REJECTED("peer-client-cert-file", STRING, "", NO_PEER_CLIENT_CERT),
+    REJECTED("peer-client-key-file", STRING, "", NO_PEER_CLIENT_CERT),
+    IGNORED("peer-skip-client-san-verification", BOOL, "", "A peer's certificate is not compared with the source address of its connection."),
+
+    /* HTTP and authentication */
+    COPY("cors", LIST, "cors", "*", ""),
+    COPY("host-whitelist", LIST, "allowed-hosts", "*", "IP addresses and the node's own names are always allowed."),
+    IGNORED("enable-grpc-gateway", BOOL, "true", "The JSON API is always on."),
+    IGNORED("auth-token", STRING, "simple", "Tokens are always signed with metastore's own keys, and are valid on every member."),
+    DERIVED("auth-token-ttl", UINT, "auth-token-ttl", "", "The value is in seconds. The default is 3600, because using a token does not extend its lifetime."),
+    LIMIT("bcrypt-cost", UINT, "bcrypt-cost", "10", ""),
+
+    /* Logging and monitoring */
+    DERIVED("log-level", STRING, "log-level", "", "The levels dpanic, panic and fatal mean error."),
+    DERIVED("debug", BOOL, "", "", "Same as --log-level debug."),
+    DERIVED("log-format", STRING, "log-format", "json", "The value is json or console."),
+    DERIVED("log-outputs", LIST, "log-file", "", "Lists one or two of stderr, stdout and file names. The values default and systemd/journal mean stderr."),
+    ALIAS("log-output", LIST, "log-outputs"),
+    IGNORED("logger", STRING, "zap", ""),
+    IGNORED("log-package-levels", STRING, "", ""),
+    IGNORED("enable-log-rotation", BOOL, "false", "Use logrotate with copytruncate."),
+    IGNORED("log-rotation-config-json", STRING, "", ""),
+    IGNORED("metrics", STRING, "basic", "The set of metrics is fixed."),
+    IGNORED("enable-pprof", BOOL, "false", ""),
+    IGNORED("warning-apply-duration", DURATION, "", ""),
+    IGNORED("warning-unary-request-duration", DURATION, "", ""),
+    IGNORED("enable-distributed-tracing", BOOL, "false", ""),
+    IGNORED("distributed-tracing-address", STRING, "", ""),
+    IGNORED("distributed-tracing-service-name", STRING, "", ""),
+    IGNORED("distributed-tracing-instance-id", STRING, "", ""),
+    IGNORED("distributed-tracing-sampling-rate", INT, "", ""),
+
+    /* Corruption checks and feature gates */
+    DERIVED("feature-gates", LIST, "", "", "InitialCorruptCheck, CompactHashCheck, LeaseCheckpoint and LeaseCheckpointPersist are always on. The other gates have no effect."),
+    DERIVED("corrupt-check-time", DURATION, "state-check-interval", "", "0 selects the default, 5m."),
+    BUILTIN("compact-hash-check-time", DURATION, STATE_CHECKS),
+    BUILTIN("experimental-initial-corrupt-check", BOOL, STATE_CHECKS),
+    BUILTIN("experimental-compact-hash-check-enabled", BOOL, STATE_CHECKS),
+    BUILTIN("experimental-enable-lease-checkpoint", BOOL, LEASE_TTLS),
+    BUILTIN("experimental-enable-lease-checkpoint-persist", BOOL, LEASE_TTLS),
+
+    /* etcd's internals */
+    IGNORED("unsafe-no-fsync", BOOL, "false", "Writes are always synced to disk."),
+    IGNORED("max-snapshots", UINT, "", ""),
+    IGNORED("max-wals", UINT, "", ""),
+    IGNORED("initial-election-tick-advance", BOOL, "", ""),
+    IGNORED("backend-batch-interval", DURATION, "", ""),
+    IGNORED("backend-batch-limit", INT, "", ""),
+    IGNORED("backend-bbolt-freelist-type", STRING, "", ""),
+    IGNORED("bootstrap-defrag-threshold-megabytes", UINT, "", ""),
+    IGNORED("compaction-batch-limit", INT, "", ""),
+    IGNORED("compaction-sleep-interval", DURATION, "", ""),
+    IGNORED("downgrade-check-time", DURATION, "", ""),
+    IGNORED("next-cluster-version-compatible", BOOL, "false", ""),
+    IGNORED("memory-mlock", BOOL, "false", ""),
+    IGNORED("raft-read-timeout", DURATION, "", ""),
+    IGNORED("raft-write-timeout", DURATION, "", ""),
+    IGNORED("socket-reuse-port", BOOL, "false", ""),
+    IGNORED("socket-reuse-address", BOOL, "", ""),
+    IGNORED("experimental-stop-grpc-service-on-defrag", BOOL, "false", ""),
+    IGNORED("experimental-txn-mode-write-with-shared-buffer", BOOL, "", ""),
+
+    /* The v2 API and its proxy */
+    REJECTED("enable-v2", BOOL, "false", NO_V2),
+    REJECTED("experimental-enable-v2v3", STRING, "", NO_V2),
+    IGNORED("v2-deprecation", STRING, "", ""),
+    REJECTED("proxy", STRING, "off", "metastore has no proxy mode. Connect the clients to the members."),
+    IGNORED("proxy-failure-wait", UINT, "", ""),
+    IGNORED("proxy-refresh-interval", UINT, "", ""),
+    IGNORED("proxy-dial-timeout", UINT, "", ""),
+    IGNORED("proxy-write-timeout", UINT, "", ""),
+    IGNORED("proxy-read-timeout", UINT, "", ""),
+
+    /* Discovery */
+    REJECTED("discovery", STRING, "", NO_DISCOVERY),
+    REJECTED("discovery-srv", STRING, "", NO_DISCOVERY),
+    REJECTED("discovery-srv-name", STRING, "", NO_DISCOVERY),
+    REJECTED("discovery-endpoints", LIST, "", NO_DISCOVERY),
+    REJECTED("discovery-token", STRING, "", NO_DISCOVERY),
+    IGNORED("discovery-fallback", STRING, "", ""),
+    IGNORED("discovery-proxy", STRING, "", ""),
+    IGNORED("discovery-dial-timeout", DURATION, "", ""),
+    IGNORED("discovery-request-timeout", DURATION, "", ""),
+    IGNORED("discovery-keepalive-time", DURATION, "", ""),
+    IGNORED("discovery-keepalive-timeout", DURATION, "", ""),
+    IGNORED("discovery-insecure-transport", BOOL, "", ""),
+    IGNORED("discovery-insecure-skip-tls-verify", BOOL, "", ""),
+    IGNORED("discovery-cert", STRING, "", ""),
+    IGNORED("discovery-key", STRING, "", ""),
+    IGNORED("discovery-cacert", STRING, "", ""),
+    IGNORED("discovery-user", STRING, "", ""),
+    IGNORED("discovery-password", STRING, "", ""),
+
+    /* Earlier names */
+    EXPERIMENTAL("backend-bbolt-freelist-type", STRING),
+    EXPERIMENTAL("bootstrap-defrag-threshold-megabytes", UINT),
+    EXPERIMENTAL("compact-hash-check-time", DURATION),
+    EXPERIMENTAL("compaction-batch-limit", INT),
+    EXPERIMENTAL("compaction-sleep-interval", DURATION),
+    EXPERIMENTAL("corrupt-check-time", DURATION),
+    EXPERIMENTAL("distributed-tracing-address", STRING),
+    EXPERIMENTAL("distributed-tracing-instance-id", STRING),
+    EXPERIMENTAL("distributed-tracing-sampling-rate", INT),
+    EXPERIMENTAL("distributed-tracing-service-name", STRING),
+    EXPERIMENTAL("downgrade-check-time", DURATION),
+    EXPERIMENTAL("enable-distributed-tracing", BOOL),
+    EXPERIMENTAL("max-learners", INT),
+    EXPERIMENTAL("memory-mlock", BOOL),
+    EXPERIMENTAL("peer-skip-client-san-verification", BOOL),
+    EXPERIMENTAL("snapshot-catchup-entries", UINT),
+    EXPERIMENTAL("warning-apply-duration", DURATION),
+    EXPERIMENTAL("warning-unary-request-duration", DURATION),
+    EXPERIMENTAL("watch-progress-notify-interval", DURATION),
+
+    /* Flags that etcd itself ignores */
+    IGNORED("cluster-active-size", LEGACY, "", ""),
+    IGNORED("cluster-remove-delay", LEGACY, "", ""),
+    IGNORED("cluster-sync-interval", LEGACY, "", ""),
+    IGNORED("config", LEGACY, "", ""),
+    IGNORED("force", LEGACY, "", ""),
+    IGNORED("max-result-buffer", LEGACY, "", ""),
+    IGNORED("max-retry-attempts", LEGACY, "", ""),
+    IGNORED("peer-election-timeout", LEGACY, "", ""),
+    IGNORED("peer-heartbeat-interval", LEGACY, "", ""),
+    IGNORED("retry-interval", LEGACY, "", ""),
+    IGNORED("snapshot", LEGACY, "", ""),
+    IGNORED("test.coverprofile", LEGACY, "", ""),
+    IGNORED("test.outputdir", LEGACY, "", ""),
+    IGNORED("v", LEGACY, "", ""),
+    IGNORED("vv", LEGACY, "", ""),
+};
+/* clang-format on */
+
+#define FLAG_COUNT (sizeof(flags) / sizeof(flags[0]))
+static_assert(FLAG_COUNT <= ETCD_FLAGS_MAX, "raise ETCD_FLAGS_MAX");
+
+const struct etcd_flag *etcd_flag_at(size_t position)
+{
+    return position < FLAG_COUNT ? &flags[position] : NULL;
+}
+
+size_t etcd_flag_position(const struct etcd_flag *flag)
+{
+    return (size_t)(flag - flags);
+}
+
+const struct etcd_flag *etcd_flag_find(const char *name, size_t name_bytes)
+{
+    for (size_t i = 0; i < FLAG_COUNT; i++) {
+        if (strlen(flags[i].name) == name_bytes && memcmp(flags[i].name, name, name_bytes) == 0) {
+            return &flags[i];
+        }
+    }
+    return NULL;
+}
+
+const struct etcd_flag *etcd_flag_resolve(const struct etcd_flag *flag)
+{
+    return flag->treatment == ETCD_ALIAS ? etcd_flag_find(flag->target, strlen(flag->target))
+                                         : flag;
+}
+
+void etcd_flag_describe(const struct etcd_flag *flag, char dst[static ETCD_FLAG_DESCRIPTION_BYTES])
+{
+    const char *verb = "";
+    const char *object = "";
+    const char *end = "";
+
+    switch (flag->treatment) {
+    case ETCD_COPY:
+    case ETCD_LIMIT:
+    case ETCD_DERIVED:
+        if (flag->target[0] != '\0') {
+            verb = "Sets the native option --";
+            object = flag->target;
+        }
+        break;
+    case ETCD_ALIAS:
+        verb = "Same as --";
+        object = flag->target;
+        break;
+    case ETCD_BUILTIN:
+        verb = "Not needed";
+        break;
+    case ETCD_IGNORED:
+        verb = "Has no effect";
+        break;
+    case ETCD_REJECTED:
+        verb = flag->usual[0] != '\0' ? "Is an error unless the value is " : "Is an error";
+        object = flag->usual;
+        break;
+    }
+    if (verb[0] != '\0') {
+        end = flag->note[0] != '\0' ? ". " : ".";
+    }
+    (void)snprintf(dst, ETCD_FLAG_DESCRIPTION_BYTES, "%s%s%s%s", verb, object, end, flag->note);
+}

@@ -1,0 +1,31 @@
+/*
+ * Translates etcd's flags to native command-line options.
+ */
+#ifndef METASTORE_SUPERVISOR_ETCD_TRANSLATE_H
+#define METASTORE_SUPERVISOR_ETCD_TRANSLATE_H
+
+#include "common/err.h"
+#include "supervisor/etcd/settings.h"
+
+/* A native command line, including argv[0]. The strings belong to a struct etcd_settings. */
+struct etcd_arguments {
+    int argc;
+    char *argv[ETCD_FLAGS_MAX];
+};
+
+struct etcd_translation {
+    struct etcd_arguments given;    /* what the user asked for */
+    struct etcd_arguments defaults; /* etcd's defaults, which METASTORE_* variables may override */
+    struct etcd_names ignored;      /* flags that have no effect */
+    struct etcd_names limited;      /* flags whose value was out of range, with the value used */
+};
+
+/*
+ * Fills in *out, which must be zero-initialized. Replaces the values in `settings` by their
+ * translations. Returns MS_EUSAGE for a flag that is invalid, not supported, or contradicts another
+ * one. The native options are not validated here.
+ */
+int etcd_translate(struct etcd_settings *settings, struct etcd_translation *out,
+                   struct ms_err *err);
+
+#endif

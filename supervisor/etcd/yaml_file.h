@@ -1,0 +1,19 @@
+/*
+ * Reads etcd's YAML configuration file.
+ */
+#ifndef METASTORE_SUPERVISOR_ETCD_YAML_FILE_H
+#define METASTORE_SUPERVISOR_ETCD_YAML_FILE_H
+
+#include "common/err.h"
+#include "supervisor/etcd/settings.h"
+
+#define ETCD_YAML_BYTES_MAX 262144
+
+/*
+ * Stores the flags that the file at `path` sets. Unknown keys are listed in settings->unknown.
+ * Returns MS_EIO if the file cannot be read, MS_ENOMEM, or MS_EUSAGE if its content is invalid. The
+ * error message then includes the line number.
+ */
+int etcd_yaml_read(struct etcd_settings *settings, const char *path, struct ms_err *err);
+
+#endif

@@ -1,0 +1,166 @@
+"""Tests of etcd's command line with running nodes. tests/unit/supervisor/etcd tests the parsing."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import unittest
+
+from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports, needs_etcd, until
+
+ETCD = os.path.join(os.path.dirname(NODE), "compat", "etcd")
+DEBIAN = pathlib.Path(shutil.which("etcd") or "/").parent  # see tests/fetch-etcd.sh
+
+
+def contents(directory):
+    return {path: path.is_file() and path.read_bytes() for path in pathlib.Path(directory).rglob("*")}
+
+
+class EtcdCommand(Case):
+    def setUp(self):
+        super().setUp()
+        self.env = {name: value for name, value in self.env.items() if not name.startswith("ETCD")}
+        self.port, self.peer_port, self.metrics_port = free_ports(3)
+        url, peer = f"http://127.0.0.1:{self.port}", f"http://127.0.0.1:{self.peer_port}"
+        self.settings = {"name": "one", "listen-client-urls": url, "advertise-client-urls": url,
+                         "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": f"one={peer}"}
+        self.flags = [f"--{name}={value}" for name, value in self.settings.items()]
+        self.env.update(METASTORE_ENDPOINTS=url, METASTORE_MEMORY_DIR=self.dir,
+                        METASTORE_LIVENESS_DEADLINE=LIVENESS_DEADLINE)
+
+    def log(self, message):
+        """Returns the lines of node.log whose message contains the text."""
+        lines = pathlib.Path(self.dir, "node.log").read_text(encoding="utf-8").split("\n")[:-1]
+        return [line for line in map(json.loads, lines) if message in line["msg"]]
+
+    def test_version_and_help(self):
+        self.assertRegex(self.execute(ETCD, "--version"),
+                         r"^etcd Version: 3\.\d+\.\d+\nGit SHA: .+\nGo Version: .+\nGo OS/Arch: linux/\w+\nmetastore \d")
+        self.assertEqual(self.execute(NODE, "etcd", "-h"), self.execute(ETCD, "--help"))
+        self.execute(ETCD, "--port=1", status=USAGE)
+
+    @needs_etcd
+    def test_every_flag_of_the_real_etcd_is_known(self):
+        def flags(program):
+            shown = subprocess.run([program, "--help"], capture_output=True, text=True, check=True)
+            return set(re.findall(r"^ +--([a-z0-9-]+)", shown.stdout + shown.stderr, re.M))
+        self.assertIn("name", flags("etcd"))
+        self.assertEqual(flags("etcd") - flags(ETCD), set())
+
+    def make_certificates(self):
+        request = ("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
+        self.execute(*request, "-subj", "/CN=etcd-ca", "-keyout", "ca.key", "-out", "ca.crt")
+        for name in "server", "peer", "root":
+            self.execute(*request, "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt",
+                         "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE",
+                         "-addext", "subjectAltName=IP:127.0.0.1,IP:127.0.0.2",
+                         "-addext", "extendedKeyUsage=serverAuth,clientAuth")
+
+    def post(self, host, path, body):
+        return self.execute("curl", "-sS", "--noproxy", "*", "--cacert", "ca.crt", "--cert", "root.crt", "--key",
+                            "root.key", f"https://{host}:{self.port}/v3/{path}", "-d", json.dumps(body))
+
+    def probe(self, path):
+        return self.execute("curl", "-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}",
+                            f"http://127.0.0.1:{self.metrics_port}/{path}") == "200"
+
+    def test_the_options_of_kubeadm(self):
+        self.make_certificates()
+        url, peer = f"https://127.0.0.2:{self.port}", f"https://127.0.0.2:{self.peer_port}"
+        command = [
+            ETCD, f"--advertise-client-urls={url}", "--cert-file=server.crt", "--client-cert-auth=true",
+            f"--data-dir={self.dir}/etcd", "--feature-gates=InitialCorruptCheck=true",
+            f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=control-1={peer}", "--key-file=server.key",
+            f"--listen-client-urls=https://127.0.0.1:{self.port},{url}",
+            f"--listen-metrics-urls=http://127.0.0.1:{self.metrics_port}", f"--listen-peer-urls={peer}",
+            "--name=control-1", "--peer-cert-file=peer.crt", "--peer-client-cert-auth=true",
+            "--peer-key-file=peer.key", "--peer-trusted-ca-file=ca.crt", "--snapshot-count=10000",
+            "--trusted-ca-file=ca.crt", "--watch-progress-notify-interval=5s"]
+        self.env["METASTORE_LOG_FILE"] = "node.log"
+        node = self.start_server(*command)
+        until(lambda: self.probe("readyz"))
+        self.assertTrue(self.probe("livez") and self.probe("health?exclude=NOSPACE&serializable=true"))
+        self.assertEqual(self.log("these options"), [])
+        self.assertIn("revision", self.post("127.0.0.1", "kv/put", {"key": "YQ=="}))
+        until(lambda: url in self.post("127.0.0.2", "cluster/member/list", {}))
+        member, = json.loads(self.post("127.0.0.2", "cluster/member/list", {}))["members"]
+        self.assertEqual((member["name"], member["peerURLs"]), ("control-1", [peer]))
+        workers = self.json("-S", "etcd/admin.sock", "status")[0]["workers"]
+        self.assertEqual({pathlib.Path(f"/proc/{worker['pid']}/comm").read_text().strip() for worker in workers},
+                         {"apid", "raftd", "storaged"})
+
+        # A certificate identifies a user only with --client-cert-auth.
+        until(lambda: "error" not in self.post("127.0.0.1", "auth/user/add",
+                                               {"name": "root", "options": {"no_password": True}}))
+        self.post("127.0.0.1", "auth/user/grant", {"user": "root", "role": "root"})
+        self.post("127.0.0.1", "auth/enable", {})
+        self.assertIn('"kvs"', self.post("127.0.0.1", "kv/range", {"key": "YQ=="}))
+        node.stop()
+        self.start_server(*command, "--client-cert-auth=false", "--experimental-initial-corrupt-check=true",
+                          "--experimental-watch-progress-notify-interval=5s")
+        until(lambda: self.probe("readyz"))
+        self.assertIn("user name is empty", self.post("127.0.0.1", "kv/range", {"key": "YQ=="}))
+
+    def test_sighup_reads_the_yaml_file_again(self):
+        file = pathlib.Path(self.dir, "etcd.yml")
+        file.write_text(json.dumps(self.settings | {"log-outputs": ["node.log"], "max-wals": 1, "max-snapshots": 1}))
+        node = self.start_server(NODE, "etcd", "--config-file", file)
+        warning, = self.log("no effect")
+        self.assertRegex(warning["options"], r"^max-snapshots \(.*etcd.yml:1\), max-wals ")
+        file.write_text(json.dumps(self.settings | {"log-outputs": ["node.log"], "max-txn-ops": 5}))
+        node.send_signal(signal.SIGHUP)
+        until(lambda: self.log("configuration reloaded"))
+        self.assertEqual(self.log("after a restart")[0]["options"], "max-txn-ops")
+        file.write_text("\nlog-level: loud\n")
+        self.ctl("-S", "one.etcd/admin.sock", "reload", status=FAILED)
+        self.assertIn("etcd.yml:2", self.stderr)
+
+    @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "this build does not include RocksDB")
+    def test_a_data_directory_keeps_its_engine(self):
+        self.start_server("env", "METASTORE_STORAGE=rocksdb", ETCD, *self.flags).stop()
+        self.start_server(ETCD, *self.flags)
+        self.assertIn('"rocksdb"', self.ctl("-S", "one.etcd/admin.sock", "--json", "status"))
+
+    def test_etcd_files_are_never_served_or_modified(self):
+        for file in "member/snap/db", "member/wal/0000000000000000-0000000000000000.wal":
+            path = pathlib.Path(self.dir, "old", file)
+            path.parent.mkdir(parents=True)
+            path.write_text("data")
+            before = contents(self.dir)
+            for command in (ETCD, *self.flags, "--log-outputs=old/log"), (NODE,):
+                self.execute(*command, "--data-dir=old", status=FAILED)
+                self.assertIn("metastorectl restore ", self.stderr)
+                self.assertEqual(contents(self.dir), before)
+            shutil.rmtree(f"{self.dir}/old")
+
+    @needs_etcd
+    def test_the_printed_commands_convert_etcd_files(self):
+        self.flags += ["--data-dir=etcd's data", "--wal-dir=fast", "--heartbeat-interval=10", "--election-timeout=100"]
+        etcd = self.start_server("etcd", *self.flags)
+        self.execute("etcdctl", f"--endpoints=127.0.0.1:{self.port}", "put", "key", "value")
+        etcd.stop()
+        self.execute(ETCD, *self.flags, status=FAILED)
+        commands = re.findall(r"^    (.*)", self.stderr, re.M)
+        self.execute("sh", "-ec", "\n".join(commands), PATH=os.path.dirname(CTL) + ":" + os.defpath)
+        self.start_server(ETCD, *self.flags)
+        self.assertEqual(self.raw("get", "key"), "value")
+
+    @unittest.skipUnless((DEBIAN / "etcd.service").exists(), "build/etcd does not contain Debian's unit")
+    def test_the_unit_of_debian(self):
+        """Does what systemd does, in a network namespace, because the unit uses the default ports."""
+        if subprocess.run(["unshare", "-rn", "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("cannot create a network namespace")
+        unit = (DEBIAN / "etcd.service").read_text().replace("%H", socket.gethostname())
+        unit = unit.replace("/usr/bin/etcd", ETCD).replace("/var/lib/etcd", self.dir)
+        self.assertIn("\nType=notify\n", unit)
+        self.env.update(re.findall(r"^Environment=(\w+)=(.*)", unit, re.M))
+        self.env.update(re.findall(r'^(\w+)="?([^"\n]*)', (DEBIAN / "etcd.default").read_text(), re.M))
+        command, = re.findall(r"^ExecStart=(.*)", unit, re.M)
+        node = self.start_server("unshare", "-rn", "sh", "-c", f"ip link set lo up && exec {command}")
+        self.assertEqual(self.execute("nsenter", "-t", str(node.pid), "-U", "-n", "--preserve-credentials",
+                                      "etcdctl", "--command-timeout=30s", "put", "key", "value"), "OK\n")
+        self.assertEqual(node.stop(), 0)
+        self.assertTrue(os.path.exists(f"{self.dir}/default/identity"))
