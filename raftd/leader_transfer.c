@@ -169,9 +169,8 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 {
     if (transfer->removal_term == transfer->basic->term) {
         /*
-         * A leadership transfer was already tried in this term, so do not start another. This
-         * leader's removal from the cluster waits for the transfer. If no member can take over,
-         * repeated attempts would delay the removal forever.
+         * Try only one transfer per term. A leader that is being removed waits for its transfer to
+         * end, so repeated attempts would delay the removal forever if no member can take over.
          */
         return transfer->basic->lead_transferee != 0;
     }

@@ -161,7 +161,7 @@ static int renew_read_view(struct engine_snapshot *snapshot, struct ms_err *err)
 }
 
 /*
- * Exports the revisions of the key that the iteration has reached. Revisions newer than the
+ * Exports the revisions of the iterator's current key. Revisions newer than the
  * snapshot are skipped.
  */
 static int export_revs(const struct engine_snapshot *snapshot, struct ms_memdb_walker *walker,

@@ -2,7 +2,8 @@
  * Sends every RPC, as JSON and as gRPC, and every REST request with every kind of identity.
  *
  * The node uses TLS, so that the client can negotiate HTTP/2. The roles apply to the prefix "/t".
- * Requests that would disrupt the node have invalid arguments, which are checked after the user.
+ * Requests that would disrupt the node are deliberately given invalid arguments. The node checks
+ * permissions before arguments, so the response still shows whether the user was authorized.
  */
 #include "apid/rest/request.h"
 #include "tests/support/users.h"

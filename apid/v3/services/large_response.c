@@ -239,8 +239,8 @@ static void on_outline(struct rpc *rpc, const struct store_result *result)
 /* ---- choosing between one response and pages ---- */
 
 /*
- * Returns the memory that lists may use if their responses are built at once. The rest is kept for
- * pages, watches and small responses.
+ * Returns how much of the response memory is available to range reads whose whole response is built
+ * in memory. The rest is reserved for streamed responses, watches and small responses.
  */
 static size_t lists_share_bytes(const struct v3 *v3)
 {

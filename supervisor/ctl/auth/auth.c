@@ -44,7 +44,9 @@ static int print_result(struct command_context *ctx, const char *sentence,
     }
     if (out == NULL || fclose(out) != 0) {
         free(text);
-        return ms_err_set(err, MS_ENOMEM, 0, "the change was applied, but memory ran out");
+        return ms_err_set(
+            err, MS_ENOMEM, 0,
+            "the change was applied, but there is not enough memory to print the confirmation");
     }
     if (ctx->output.format == OUTPUT_JSON) {
         output_json(&ctx->output, json_pack("{ss}", "result", text));
