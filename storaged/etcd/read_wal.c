@@ -132,7 +132,7 @@ static bool put_cannot_fail(const struct etcd_wal_database *database, struct etc
 
 static bool is_v2_write(struct etcd_bytes request)
 {
-    struct proto_field fields[V2_PATH + 1];
+    struct proto_field fields[V2_PATH + 1] = {{0}};
     const struct etcd_bytes *method = &fields[V2_METHOD].bytes;
     const struct etcd_bytes *path = &fields[V2_PATH].bytes;
 
