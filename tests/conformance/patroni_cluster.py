@@ -187,6 +187,7 @@ def main():
     work = tempfile.mkdtemp()
     if USER:
         shutil.chown(work, USER["user"])
+        os.chmod(work, 0o711)  # the workers have no capabilities, even as root
     try:
         with contextlib.ExitStack() as stack:
             run(os.path.abspath(sys.argv[1]), int(sys.argv[2]), work, stack)
