@@ -197,7 +197,7 @@ const struct ctl_command ctl_commands[] = {
      "given, the one with the most up-to-date log is used.\n"
      "\nA snapshot of etcd, or the data directory or member/snap/db of a stopped etcd\n"
      "member, is converted. The source is never modified.\n"
-     "\nWith --name or an --initial-* option, --data-dir is used as it is, as by etcdutl.\n",
+     "\nWith --name or an --initial-* option, --data-dir has no subdirectory N.\n",
      .run = ctl_restore},
     {{"check", NULL, 1, 1, "check DIR|FILE", .options = OPTION(JSON)},
      "check a data directory or backup for corruption",
