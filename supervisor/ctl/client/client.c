@@ -416,8 +416,6 @@ static size_t pipeline(struct client *client, struct call call, size_t first, si
                        client_response_fn *on_response, void *ctx)
 {
     const size_t request_bytes = v3_calls[call.method].request->struct_bytes;
-    const struct connection_wait wait =
-        client_wait(client, within(client->options.timeout_ms, client->not_after));
     struct grpc_request request = request_of(client, &call);
     struct grpc_call *calls[CLIENT_REQUESTS_MAX] = {NULL};
     size_t started = first;
@@ -429,8 +427,13 @@ static size_t pipeline(struct client *client, struct call call, size_t first, si
             break;
         }
     }
-    for (; done < started && receive(client, calls[done], call.method, &wait, NULL) == MS_OK;
-         done++) {
+    for (; done < started; done++) {
+        const struct connection_wait wait =
+            client_wait(client, within(client->options.timeout_ms, client->not_after));
+
+        if (receive(client, calls[done], call.method, &wait, NULL) != MS_OK) {
+            break;
+        }
         on_response(ctx, done, client->response.fields);
     }
     for (size_t i = first; i < started; i++) {

@@ -103,7 +103,7 @@ int client_call(struct client *client, enum client_call kind, enum v3_call_id me
                 json_t *request, json_t **response, struct ms_err *err);
 
 /* Maximum number of requests for client_invoke_all(). */
-#define CLIENT_REQUESTS_MAX 256
+#define CLIENT_REQUESTS_MAX 4096
 
 /* Receives the response struct for the request with the given index. */
 typedef void client_response_fn(void *ctx, size_t index, const void *response);

@@ -14,6 +14,14 @@
 #define HOLD_S        60
 #define HOLD_TIMEOUTS 6
 
+/*
+ * etcd answers a TTL request only after it has applied its backlog, which can take longer than a
+ * request's timeout while many leases expire. A batch of these requests gets this many attempts.
+ */
+#define TTL_ATTEMPTS_MAX 6
+
+_Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch are read at once");
+
 struct lease {
     struct ms_id_node node;
     uint64_t ttl_s;
@@ -69,6 +77,22 @@ void copy_leases_fini(struct copy_leases *leases)
 
 /* ---- new leases ---- */
 
+static int read_ttls(struct copy_leases *leases, const uint64_t *ids, size_t count,
+                     uint64_t *ttls_s, struct ms_err *err)
+{
+    for (unsigned attempts = 1;; attempts++) {
+        int rc = copy_leases_hold(leases, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
+        if (rc != MS_EUNAVAILABLE || attempts == TTL_ATTEMPTS_MAX) {
+            return rc;
+        }
+    }
+}
+
 static int remember(struct copy_leases *leases, const struct v3_import_lease *granted,
                     struct ms_err *err)
 {
@@ -101,12 +125,8 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
     struct v3_import_lease grants[MS_IMPORT_ITEMS_MAX];
     uint64_t ttls_s[MS_IMPORT_ITEMS_MAX];
     size_t grant_count = 0;
-    int rc = MS_OK;
+    int rc = count > 0 ? read_ttls(leases, ids, count, ttls_s, err) : MS_OK;
 
-    for (size_t i = 0; rc == MS_OK && i < count; i += CLIENT_REQUESTS_MAX) {
-        rc = copy_source_read_ttls(leases->source, ids + i, MIN(count - i, CLIENT_REQUESTS_MAX),
-                                   ttls_s + i, err);
-    }
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         if (ttls_s[i] != 0 || have_keys) {
             grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
@@ -259,11 +279,10 @@ static int ask_for_each(struct copy_leases *leases, struct ms_err *err)
         for (size_t i = 0; i < count; i++) {
             ids[i] = (uint64_t)all.items[first + i].id;
         }
-        rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
+        rc = read_ttls(leases, ids, count, ttls_s, err);
         for (size_t i = 0; rc == MS_OK && i < count; i++) {
             find(leases, ids[i])->seen_round = ttls_s[i] != 0 ? leases->round : 0;
         }
-        rc = rc == MS_OK ? copy_leases_hold(leases, err) : rc;
     }
     free(all.items);
     return rc;
