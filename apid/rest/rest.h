@@ -18,11 +18,7 @@
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
 #include "common/config/config.h"
-#include "common/etcd_version.h"
 #include "common/ipc/metrics.h"
-
-/* The etcd version that this node is compatible with. Clients read it from /version. */
-#define REST_ETCD_VERSION MS_ETCD_VERSION
 
 struct rest {
     struct store *store;

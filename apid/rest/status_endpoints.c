@@ -6,6 +6,7 @@
 
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
+#include "common/etcd_version.h"
 
 /*
  * Initial buffer size for /metrics. If the output does not fit, it is rendered again into a larger
@@ -81,7 +82,7 @@ static struct response version_response(enum ms_storage_kind storage)
 {
 #define VERSION_BODY(storage_)                                  \
     "{\"metastore\":\"" MS_VERSION "\",\"storage\":\"" storage_ \
-    "\",\"etcdserver\":\"" REST_ETCD_VERSION "\",\"etcdcluster\":\"" REST_ETCD_VERSION "\"}\n"
+    "\",\"etcdserver\":\"" MS_ETCD_VERSION "\",\"etcdcluster\":\"" MS_ETCD_VERSION "\"}\n"
     const char *body =
         storage == MS_STORAGE_ROCKSDB ? VERSION_BODY("rocksdb") : VERSION_BODY("memory");
 #undef VERSION_BODY

@@ -9,6 +9,7 @@
 #include "apid/rest/rest.h"
 #include "apid/v3/services/services.h"
 #include "common/clock.h"
+#include "common/etcd_version.h"
 #include "common/kv/alarm.h"
 
 /* ---- alarms ------------------------------------------------------------------------------ */
@@ -149,7 +150,7 @@ static void respond_with_status(struct rpc *rpc, const struct store_result *resu
     }
     response = (struct v3_status_response){
         .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
-        .version = V3_TEXT(REST_ETCD_VERSION),
+        .version = V3_TEXT(MS_ETCD_VERSION),
         .db_size = size_bytes,
         .leader = rpc->v3->raft.leader,
         .raft_index = rpc->v3->raft.commit,
@@ -360,7 +361,7 @@ void v3_maintenance_downgrade(struct rpc *rpc)
     if (request->action == V3_DOWNGRADE_CANCEL) {
         const struct v3_downgrade_response response = {
             .header = rpc_header(rpc, gauge(rpc, MS_METRIC_STORE_REVISION)),
-            .version = V3_TEXT(REST_ETCD_VERSION),
+            .version = V3_TEXT(MS_ETCD_VERSION),
         };
 
         rpc_respond(rpc, &response);

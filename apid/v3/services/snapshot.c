@@ -9,6 +9,7 @@
 
 #include "apid/rest/rest.h"
 #include "apid/v3/services/services.h"
+#include "common/etcd_version.h"
 
 struct download {
     EVP_MD_CTX *digest; /* Owned SHA-256 context. */
@@ -29,7 +30,7 @@ static void on_chunk(struct rpc *rpc, const struct store_result *result)
     const struct v3_snapshot_response response = {
         .remaining_bytes = result->left_bytes,
         .blob = {.data = result->body, .len_bytes = result->body_bytes},
-        .version = V3_TEXT(REST_ETCD_VERSION),
+        .version = V3_TEXT(MS_ETCD_VERSION),
     };
     struct download *download = rpc->state;
 
@@ -44,7 +45,7 @@ static void on_chunk(struct rpc *rpc, const struct store_result *result)
 static void send_digest(struct rpc *rpc)
 {
     const struct download *download = rpc->state;
-    struct v3_snapshot_response response = {.version = V3_TEXT(REST_ETCD_VERSION)};
+    struct v3_snapshot_response response = {.version = V3_TEXT(MS_ETCD_VERSION)};
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned digest_bytes;
 
