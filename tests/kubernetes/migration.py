@@ -6,7 +6,7 @@ import os
 import shutil
 import signal
 
-from harness import METASTORECTL, main, run, wait_for
+from harness import ENGINE, METASTORECTL, main, run, wait_for
 from hosts import Host, create_network
 
 NAMESPACE = "/api/v1/namespaces/default"
@@ -67,7 +67,7 @@ def move_to_metastore(*options):
     old_dir = f"{DATA_DIR}.etcd"
     shutil.rmtree(old_dir, ignore_errors=True)
     os.rename(DATA_DIR, old_dir)
-    run(METASTORECTL, "restore", f"{old_dir}/member/snap/db", *MEMBER, *options)
+    run(METASTORECTL, "restore", f"{old_dir}/member/snap/db", f"--storage={ENGINE}", *MEMBER, *options)
     host.start_metastore()
     return check_controllers_continue(*state)
 
