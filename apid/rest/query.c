@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "apid/rest/probe.h"
 #include "common/decimal.h"
 #include "common/err.h"
 #include "common/hex.h"
@@ -53,14 +54,19 @@ static bool parse_number(const struct request_text *value, uint64_t *out)
     return ms_decimal_parse(value->data, value->len_bytes, out) && *out > 0;
 }
 
-static bool parse_alarm(const struct request_text *value, uint32_t *out)
+/* Records the name of an alarm or a check. The valid names depend on the endpoint. */
+static void parse_exclude(const struct request_text *value, struct query *out)
 {
     const uint32_t alarm = request_text_equals(*value, "NOSPACE") ? MS_ALARM_BIT(MS_ALARM_NO_SPACE)
                            : request_text_equals(*value, "CORRUPT") ? MS_ALARM_BIT(MS_ALARM_CORRUPT)
                                                                     : 0;
 
-    *out |= alarm;
-    return alarm != 0;
+    out->excluded |= alarm;
+    out->excludes_non_alarm |= alarm == 0;
+#define ROW(enumerator, name) \
+    out->excluded_checks |= request_text_equals(*value, name) ? PROBE_BIT(PROBE_##enumerator) : 0;
+    PROBE_CHECK_LIST(ROW)
+#undef ROW
 }
 
 static bool parse_value(enum query_parameter parameter, const struct request_text *value,
@@ -86,7 +92,10 @@ static bool parse_value(enum query_parameter parameter, const struct request_tex
     case QUERY_LEASE:
         return parse_number(value, &out->lease);
     case QUERY_EXCLUDE:
-        return parse_alarm(value, &out->excluded);
+        parse_exclude(value, out);
+        return true;
+    case QUERY_VERBOSE:
+        return true; /* As in etcd, the value is ignored. */
     case QUERY_AFTER:
         out->after = *value;
         return true;
@@ -111,6 +120,7 @@ static int set_parameter(const struct request_text *name, const struct request_t
         {"lease", QUERY_LEASE, API_ERROR_BAD_LEASE},
         {"exclude", QUERY_EXCLUDE, API_ERROR_BAD_EXCLUDE},
         {"serializable", QUERY_SERIALIZABLE, API_ERROR_BAD_SERIALIZABLE},
+        {"verbose", QUERY_VERBOSE, API_ERROR_BAD_PARAMETER},
         {"watch", QUERY_WATCH, API_ERROR_BAD_WATCH},
         {"from", QUERY_FROM, API_ERROR_BAD_FROM},
     };

@@ -27,6 +27,7 @@ enum query_parameter {
     QUERY_WATCH = 256,
     QUERY_FROM = 512,
     QUERY_SERIALIZABLE = 1024,
+    QUERY_VERBOSE = 2048,
 };
 
 struct query {
@@ -41,6 +42,8 @@ struct query {
     uint64_t lease;
     /* Alarms named by the `exclude` parameter, as a set of MS_ALARM_BIT() values. */
     uint32_t excluded;
+    bool excludes_non_alarm;  /* True if an `exclude` parameter names anything but an alarm. */
+    uint32_t excluded_checks; /* Checks named by `exclude`, as a set of PROBE_BIT() values. */
     struct request_text after;
 };
 

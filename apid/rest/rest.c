@@ -10,10 +10,7 @@
 /* Returns true if the target is one of the endpoints that --listen-metrics serves. */
 static bool is_monitoring_target(struct request_text target)
 {
-    const struct request_text path = request_text_split(&target, '?');
-
-    return request_text_equals(path, "/metrics") || request_text_equals(path, "/health") ||
-           request_text_equals(path, "/livez") || request_text_equals(path, "/readyz");
+    return request_is_monitoring_path(request_text_split(&target, '?'));
 }
 
 /*

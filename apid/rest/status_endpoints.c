@@ -46,6 +46,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         state.has_leader =
             store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
+        state.is_learner = store.raft.is_learner != 0;
         state.log_stalled = store.raft.log_stalled != 0;
         state.quorum_stalled = store.raft.quorum_stalled != 0;
         state.commit = store.raft.commit;
@@ -94,6 +95,20 @@ static struct response version_response(enum ms_storage_kind storage)
                              .body_is_stable = true};
 }
 
+static struct response probe_response(const struct health_state *state,
+                                      struct http_exchange *exchange,
+                                      const struct api_request *request)
+{
+    const struct health_probe probe = {.is_liveness = request->kind == API_LIVEZ,
+                                       .is_verbose = request->is_verbose,
+                                       .checks = request->checks};
+
+    if (request->has_checks) {
+        return health_probe_response(state, &probe, http_alloc(exchange, HEALTH_REPORT_BYTES));
+    }
+    return probe.is_liveness ? livez_response(state) : readyz_response(state);
+}
+
 struct response status_endpoints_response(const struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now)
 {
@@ -106,11 +121,9 @@ struct response status_endpoints_response(const struct rest *rest, struct http_e
         state.has_leader = state.has_leader || request->serializable;
         return health_response(&state, request->excluded);
     case API_LIVEZ:
-        state = collect_health(rest, now);
-        return livez_response(&state);
     case API_READYZ:
         state = collect_health(rest, now);
-        return readyz_response(&state);
+        return probe_response(&state, exchange, request);
     case API_METRICS:
         return metrics_response(rest, exchange);
     case API_VERSION:

@@ -90,16 +90,23 @@ Test(exposure, allowed_hosts_can_be_reloaded)
 
 Test(exposure, the_metrics_listener_serves_nothing_else)
 {
-    static const char *const served[] = {"/livez", "/readyz", "/health?serializable=true",
-                                         "/metrics"};
-    static const char *const hidden[] = {"/k",   "/?prefix=true", "/k?watch=true",
-                                         "/ui/", "/version",      "/metrics/../k"};
+    static const char *const served[] = {"/livez",
+                                         "/readyz",
+                                         "/health?serializable=true",
+                                         "/metrics",
+                                         "/livez/serializable_read",
+                                         "/readyz/non_learner?verbose",
+                                         "/readyz?verbose&exclude=data_corruption"};
+    static const char *const hidden[] = {"/k",        "/?prefix=true",     "/k?watch=true",
+                                         "/ui/",      "/version",          "/metrics/../k",
+                                         "/readyz/k", "/livez/non_learner"};
     struct http_client *api = client;
     char url[64];
 
     (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u", free_port());
     node_start(&node, "--listen-metrics", url, NULL);
     ASSERT_STATUS(http_put(api, "/k", "v", &response), 204);
+    ASSERT_STATUS(http_put(api, "/readyz/k", "v", &response), 204);
     (void)admin_kill_worker(&node, "apid", SIGKILL);
     ASSERT_STATUS(http_get(api, "/k", &response), 200);
     client = http_client_create(url);

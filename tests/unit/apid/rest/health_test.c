@@ -105,3 +105,31 @@ Test(health, readyz_requires_commit_ability_and_catch_up)
     expect(readyz_response(&state), 503, "stopping\n");
     cr_assert(readyz_response(&state).retry_after);
 }
+
+Test(health, named_checks_are_reported_in_etcds_format)
+{
+    struct health_probe probe = {.checks = PROBE_READYZ_CHECKS};
+    struct health_state state = healthy_state();
+    char text[HEALTH_REPORT_BYTES];
+
+    expect(health_probe_response(&state, &probe, text), 200, "ok\n");
+    state.has_leader = false;
+    state.is_learner = true;
+    state.alarms = MS_ALARM_BIT(MS_ALARM_CORRUPT);
+    expect(health_probe_response(&state, &probe, text), 503,
+           "[-]data_corruption failed: alarm activated: CORRUPT\n"
+           "[+]serializable_read ok\n"
+           "[-]linearizable_read failed: no leader\n"
+           "[-]non_learner failed: not supported for learner\n\n");
+    probe = (struct health_probe){.is_verbose = true, .checks = PROBE_BIT(PROBE_SERIALIZABLE_READ)};
+    expect(health_probe_response(&state, &probe, text), 200, "[+]serializable_read ok\nok\n");
+    state.store_open = false;
+    expect(health_probe_response(&state, &probe, text), 503,
+           "[-]serializable_read failed: the store is not open\n\n");
+    probe.is_liveness = true;
+    cr_assert_eq(health_probe_response(&state, &probe, text).status, 200);
+    state.storaged_down_ms = 1001;
+    cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
+    probe.checks = 0;
+    expect(health_probe_response(&state, &probe, text), 200, "ok\n");
+}

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "apid/rest/probe.h"
+
 #define BODY_MAX 1024
 
 struct translated {
@@ -354,9 +356,28 @@ Test(request, status_endpoints_accept_get_and_head)
     cr_assert_not(simple("GET", "/health?serializable=false")->request.serializable);
     expect_error("GET", "/health?serializable=1", API_ERROR_BAD_SERIALIZABLE);
     expect_error("GET", "/health?exclude=nospace", API_ERROR_BAD_EXCLUDE);
-    expect_error("GET", "/readyz?exclude=NOSPACE", API_ERROR_BAD_PARAMETER);
+    expect_error("GET", "/health?exclude=data_corruption", API_ERROR_BAD_EXCLUDE);
+    expect_error("GET", "/readyz?serializable=true", API_ERROR_BAD_PARAMETER);
     expect_error("PUT", "/health", API_ERROR_ENDPOINT_METHOD);
     expect_error("DELETE", "/version", API_ERROR_ENDPOINT_METHOD);
+}
+
+Test(request, probes_select_etcds_checks)
+{
+    cr_assert_not(simple("GET", "/readyz")->request.has_checks);
+    cr_assert(simple("GET", "/livez?verbose")->request.is_verbose);
+    cr_assert_eq(simple("GET", "/livez?verbose=1")->request.checks, PROBE_LIVEZ_CHECKS);
+    cr_assert_eq(simple("GET", "/readyz?exclude=unknown&exclude=")->request.checks,
+                 PROBE_READYZ_CHECKS);
+    cr_assert_eq(
+        simple("GET", "/readyz?exclude=non_learner&exclude=linearizable_read")->request.checks,
+        PROBE_BIT(PROBE_DATA_CORRUPTION) | PROBE_BIT(PROBE_SERIALIZABLE_READ));
+    cr_assert_eq(simple("GET", "/readyz/non_learner?exclude=non_learner")->request.checks,
+                 PROBE_BIT(PROBE_NON_LEARNER));
+    cr_assert_eq(simple("GET", "/livez/serializable_read")->request.kind, API_LIVEZ);
+    cr_assert_eq(simple("GET", "/livez/linearizable_read")->request.kind, API_GET);
+    expect_error("PUT", "/readyz/data_corruption", API_ERROR_ENDPOINT_METHOD);
+    expect_error("GET", "/k?verbose", API_ERROR_BAD_PARAMETER);
 }
 
 Test(request, reserved_names_are_not_keys)
