@@ -95,6 +95,56 @@ class Migration(NodeCase):
         self.assertEqual(migration.status(), 0)
         self.assertEqual(self.raw("-e", target, "get", "k"), "v")
 
+    def change(self, options, *lines):
+        for line in lines:
+            self.ctl(*options, *line.split())
+
+    @needs_etcd
+    def test_resumed_import_deletes_users_and_roles_that_the_source_no_longer_has(self):
+        etcd = self.start_etcd()
+        source = ("-e", etcd, "--user=root:r")
+        self.change(source[:2], "put k v", "user add root:r", "role add root", "user grant-role root root",
+                    "user add gone:pw", "user grant-role gone root", "user add alice:pw", "user add bot:pw",
+                    "role add old", "role add app",
+                    "role grant-permission app read k", "user grant-role alice root", "auth enable")
+        migration = self.follow(etcd, "--from-user=root:r")
+        self.change(source, "user delete gone", "role delete old", "user revoke-role alice root",
+                    "user grant-role alice app", "role revoke-permission app k", "user delete bot",
+                    "user add bot --no-password")
+        migration.kill()
+        migration.status()
+
+        migration = self.follow(etcd, "--from-user=root:r", "--replace")
+        self.ctl("user", "add", "intruder:pw")
+        self.assertEqual(migration.stop(), 0)
+        for query in ("user list", "role list", "user get alice", "role get app"):
+            self.assertEqual(self.ctl("--user=root:r", *query.split()), self.ctl(*source, *query.split()))
+        for user in ("gone:pw", "bot:pw", "bot:"):
+            self.ctl(f"--user={user}", "get", "k", status=FAILED)
+            self.assertIn("authentication failed", self.stderr)
+
+    def test_import_reports_the_users_that_it_keeps(self):
+        until(lambda: self.json("-S", self.node.socket, "status")[0]["node"]["cluster_version"] > 1)
+        run = ("import", "--from", self.node.url, "--once", "--user=admin:pw")
+        source = ("-e", self.node.url)
+        target, = self.start_cluster(1)
+        until(lambda: self.json("-S", target.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.change((), "user add root:old", "user add admin:pw", "user grant-role admin root", "user add gone:pw",
+                    "user grant-role gone root", "auth enable")
+        self.ctl(*run)
+        self.assertIn('"gone" is not in the source but stays', self.stderr)
+        self.ctl(*run, "--replace")
+        self.assertRegex(self.stderr, '"admin" is not in the source.*logged in')
+        self.assertIn("stays enabled", self.stderr)
+        self.assertEqual(self.raw("--user=root:old", "user", "list").split(), ["admin", "root"])
+
+        self.change(source, "user add root:new", "user add admin:other", "role add app", "user grant-role admin app")
+        self.ctl(*run, "--replace")
+        self.assertIn('"admin" keeps its password and the root role', self.stderr)
+        self.assertEqual(self.json("--user=root:new", "user", "get", "admin")[0]["roles"], ["app", "root"])
+        self.ctl(*run, "--from-prefix=/k/")
+        self.assertIn("users and roles are not copied", self.stderr)
+
     @needs_etcd
     def test_users_come_from_an_etcd_with_certificates_and_without_a_gateway(self):
         self.execute("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",

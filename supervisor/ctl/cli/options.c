@@ -53,7 +53,7 @@ static const struct option_row rows[OPTION_END] = {
                                    .excludes = OPTION(FROM_PASSWORD),
                                    .credential = CREDENTIAL_FILE},
     [OPTION_REPLACE] = {"--replace", "",
-                        .help = "overwrite existing keys and delete keys not in the source"},
+                        .help = "overwrite or delete keys and users to match the source"},
     [OPTION_ONCE] = {"--once", "", .help = "run once and exit"},
     [OPTION_DATA_DIR] = {"--data-dir", "DIR", .help = "where to create the new node's directory"},
     [OPTION_ID] = {"--id", "N", .help = "the new node's position in --cluster"},

@@ -263,6 +263,9 @@ static int run(struct migration *migration, struct ms_err *err)
     migration->ctx->client.ticker = ticker;
     progress_log(&migration->ctx->progress);
     rc = check_target(migration, err);
+    if (rc == MS_OK && migration->copier.source.prefix.len_bytes > 0) {
+        rc = copy_users_skip(&migration->users, err);
+    }
     if (rc == MS_OK) {
         rc = copy_follow_and_finish(migration, err);
     }

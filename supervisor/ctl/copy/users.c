@@ -98,22 +98,26 @@ static int remove_one(struct copy_users *users, enum v3_call_id method, json_t *
     return rc == MS_ENOENT ? MS_OK : rc;
 }
 
-static int note_copied(json_t *names, const char *name, struct ms_err *err)
+static int note_name(json_t *names, const char *name, bool value, struct ms_err *err)
 {
-    return json_object_set_new(names, name, json_true()) == 0
+    return json_object_set_new(names, name, json_boolean(value)) == 0
                ? MS_OK
                : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
 }
 
 static void warn_kept(const struct copy_users *users, const char *kind, const char *name,
-                      const char *reason)
+                      const char *difference, const char *reason)
 {
     char text[MS_ERR_TEXT_BYTES];
 
-    (void)snprintf(text, sizeof(text), "the %s \"%s\" is not copied, because %s", kind, name,
+    (void)snprintf(text, sizeof(text), "the %s \"%s\" %s, because %s", kind, name, difference,
                    reason);
     users->warn(users->ctx, text);
 }
+
+#define NOT_COPIED   "is not copied"
+#define NOT_DELETED  "is not in the source but stays in the target"
+#define NAME_IS_USED "the target has it already; use --replace to overwrite it"
 
 /* The names that were copied before the current pass over the source's users and roles. */
 struct pass {
@@ -121,6 +125,12 @@ struct pass {
     json_t *old_users;
     json_t *old_roles;
 };
+
+/* Returns true if a user or role of the target may be overwritten or deleted. */
+static bool may_change(const struct pass *pass, const json_t *old_names, const char *name)
+{
+    return pass->users->may_replace || json_object_get(old_names, name) != NULL;
+}
 
 static int revoke_permissions(struct copy_users *users, const char *name, struct ms_err *err)
 {
@@ -147,14 +157,17 @@ static int add_role(const struct pass *pass, const char *name, struct ms_err *er
                          json_pack("{ss}", "name", name), NULL, err);
 
     if (rc == MS_EEXIST && strcmp(name, ROOT) == 0) {
-        return MS_OK;
+        /* The root role always allows everything, so it has no permissions to replace. */
+        return json_object_get(pass->old_roles, name) != NULL
+                   ? note_name(users->role_names, name, true, err)
+                   : MS_OK;
     }
-    if (rc == MS_EEXIST && !users->may_replace && json_object_get(pass->old_roles, name) == NULL) {
-        warn_kept(users, "role", name, "the target has it already; use --replace to overwrite it");
+    if (rc == MS_EEXIST && !may_change(pass, pass->old_roles, name)) {
+        warn_kept(users, "role", name, NOT_COPIED, NAME_IS_USED);
         return MS_OK;
     }
     rc = rc == MS_EEXIST ? revoke_permissions(users, name, err) : rc;
-    return rc == MS_OK ? note_copied(users->role_names, name, err) : rc;
+    return rc == MS_OK ? note_name(users->role_names, name, true, err) : rc;
 }
 
 static bool has_root_role(const json_t *roles)
@@ -167,33 +180,63 @@ static bool has_root_role(const json_t *roles)
     return false;
 }
 
-/* Gives an existing user the password in `request`, and removes the user's roles. */
+/* Returns the reason why the import depends on a user of the target, or NULL if it does not. */
+static const char *login_reason(const struct pass *pass, const char *name, const json_t *roles)
+{
+    const char *login = pass->users->target->options.user;
+
+    if (!pass->users->target_has_auth || !has_root_role(roles)) {
+        return NULL;
+    }
+    if (login != NULL) {
+        return strcmp(name, login) == 0 ? "the import is logged in as that user" : NULL;
+    }
+    return json_is_true(json_object_get(pass->old_users, name))
+               ? NULL
+               : "the import's certificate may name that user; log in with --user instead";
+}
+
+static bool is_required_root(const struct copy_users *users, const char *name)
+{
+    return users->target_has_auth && strcmp(name, ROOT) == 0;
+}
+
+static int get_user(struct copy_users *users, const char *name, json_t **user, struct ms_err *err)
+{
+    return client_call(users->target, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
+                       json_pack("{ss}", "name", name), user, err);
+}
+
+/*
+ * Gives an existing user the password in `request`, and removes the user's roles. The import's own
+ * user keeps its password. That user and a required root user keep the root role.
+ */
 static int reset_user(const struct pass *pass, const char *name, json_t *request,
                       struct ms_err *err)
 {
     struct copy_users *users = pass->users;
-    const bool is_copy = json_object_get(pass->old_users, name) != NULL;
     json_t *user = NULL;
-    int rc = client_call(users->target, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
-                         json_pack("{ss}", "name", name), &user, err);
+    int rc = get_user(users, name, &user, err);
     json_t *roles = json_object_get(user, "roles");
+    const char *reason = login_reason(pass, name, roles);
+    const bool keeps_root = reason != NULL || is_required_root(users, name);
 
-    if (rc == MS_OK && !is_copy && users->target_has_auth && has_root_role(roles)) {
-        warn_kept(users, "user", name, "it is an administrator of the target");
-    } else if (rc == MS_OK && !is_copy && !users->may_replace) {
-        warn_kept(users, "user", name, "the target has it already; use --replace to overwrite it");
+    if (rc == MS_OK && reason != NULL) {
+        warn_kept(users, "user", name, "keeps its password and the root role", reason);
     } else if (rc == MS_OK) {
         rc = client_call(users->target, CLIENT_ONCE, V3_CALL_USER_CHANGE_PASSWORD,
                          json_incref(request), NULL, err);
-        for (size_t i = 0; rc == MS_OK && i < json_array_size(roles); i++) {
+    }
+    for (size_t i = 0; rc == MS_OK && i < json_array_size(roles); i++) {
+        const char *role = json_string_value(json_array_get(roles, i));
+
+        if (!keeps_root || strcmp(role, ROOT) != 0) {
             rc = remove_one(users, V3_CALL_USER_REVOKE_ROLE,
-                            json_pack("{ss sO}", "name", name, "role", json_array_get(roles, i)),
-                            err);
+                            json_pack("{ss ss}", "name", name, "role", role), err);
         }
-        rc = rc == MS_OK ? note_copied(users->user_names, name, err) : rc;
     }
     json_decref(user);
-    return rc;
+    return rc == MS_OK ? note_name(users->user_names, name, reason == NULL, err) : rc;
 }
 
 static int add_user(const struct pass *pass, const char *name, struct bytes hash,
@@ -205,7 +248,10 @@ static int add_user(const struct pass *pass, const char *name, struct bytes hash
                          NULL, err);
 
     if (rc == MS_OK) {
-        rc = note_copied(pass->users->user_names, name, err);
+        rc = note_name(pass->users->user_names, name, true, err);
+    } else if (rc == MS_EEXIST && !may_change(pass, pass->old_users, name)) {
+        warn_kept(pass->users, "user", name, NOT_COPIED, NAME_IS_USED);
+        rc = MS_OK;
     } else if (rc == MS_EEXIST) {
         rc = reset_user(pass, name, request, err);
     }
@@ -234,16 +280,25 @@ static int grant_permission(struct copy_users *users, const struct ms_auth_chang
                          err);
 }
 
+/* Also copies the change's name to `name`, which must hold MS_AUTH_NAME_BYTES_MAX + 1 bytes. */
+static int decode_change(struct bytes encoded, struct ms_auth_change *change, char *name,
+                         struct ms_err *err)
+{
+    if (ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, change) != MS_OK) {
+        return ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+    }
+    (void)snprintf(name, MS_AUTH_NAME_BYTES_MAX + 1, "%.*s", (int)change->name.len_bytes,
+                   bytes_of_span(span_of(change->name)).data);
+    return MS_OK;
+}
+
 static int write_change(const struct pass *pass, const struct ms_auth_change *change,
-                        struct ms_err *err)
+                        const char *name, struct ms_err *err)
 {
     struct copy_users *users = pass->users;
     const struct v3_auth_user_grant_role_request grant = {span_of(change->name),
                                                           span_of(change->argument)};
-    char name[MS_AUTH_NAME_BYTES_MAX + 1];
 
-    (void)snprintf(name, sizeof(name), "%.*s", (int)change->name.len_bytes,
-                   bytes_of_span(span_of(change->name)).data);
     users->source_has_auth |= change->action == MS_AUTH_ENABLE;
     if (change->action == MS_AUTH_ADD_ROLE) {
         return add_role(pass, name, err);
@@ -261,27 +316,77 @@ static int write_change(const struct pass *pass, const struct ms_auth_change *ch
                : MS_OK;
 }
 
-/* Deletes the users and roles that an earlier pass copied, and that the source no longer has. */
-static int delete_removed(const struct pass *pass, struct ms_err *err)
+/* Adds the name in each change with the given action to the set `names`. */
+static int collect_names(struct buffer changes, enum ms_auth_action action, json_t *names,
+                         struct ms_err *err)
 {
-    struct copy_users *users = pass->users;
-    const char *name;
-    json_t *unused;
+    char name[MS_AUTH_NAME_BYTES_MAX + 1];
+    struct ms_auth_change change;
+    struct bytes encoded;
     int rc = MS_OK;
 
-    json_object_foreach(pass->old_users, name, unused)
-    {
-        if (rc == MS_OK && json_object_get(users->user_names, name) == NULL) {
-            rc = remove_one(users, V3_CALL_USER_DELETE, json_pack("{ss}", "name", name), err);
+    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
+        rc = decode_change(encoded, &change, name, err);
+        if (rc == MS_OK && change.action == action) {
+            rc = note_name(names, name, true, err);
         }
     }
-    json_object_foreach(pass->old_roles, name, unused)
-    {
-        if (rc == MS_OK && json_object_get(users->role_names, name) == NULL &&
-            strcmp(name, ROOT) != 0) {
-            rc = remove_one(users, V3_CALL_ROLE_DELETE, json_pack("{ss}", "role", name), err);
-        }
+    return rc;
+}
+
+/* Deletes a user or role that the source does not have, or warns that it stays. */
+static int delete_extra(const struct pass *pass, bool is_user, const char *name, struct ms_err *err)
+{
+    struct copy_users *users = pass->users;
+    const char *reason = NULL;
+    json_t *user = NULL;
+    int rc = MS_OK;
+
+    if (is_required_root(users, name)) {
+        reason = "the target's authentication requires it";
+    } else if (!may_change(pass, is_user ? pass->old_users : pass->old_roles, name)) {
+        reason = "only --replace deletes it";
+    } else if (is_user) {
+        rc = get_user(users, name, &user, err);
+        reason = login_reason(pass, name, json_object_get(user, "roles"));
+        json_decref(user);
     }
+    if (rc == MS_OK && reason != NULL) {
+        warn_kept(users, is_user ? "user" : "role", name, NOT_DELETED, reason);
+    } else if (rc == MS_OK) {
+        rc = remove_one(users, is_user ? V3_CALL_USER_DELETE : V3_CALL_ROLE_DELETE,
+                        json_pack("{ss}", is_user ? "name" : "role", name), err);
+    }
+    return rc == MS_ENOENT ? MS_OK : rc;
+}
+
+/*
+ * Calls delete_extra() for each user, or each role, that only the target has. The names come from
+ * the target, because an earlier run of the import may have created them.
+ */
+static int delete_extras(const struct pass *pass, bool is_user, struct buffer changes,
+                         struct ms_err *err)
+{
+    json_t *in_source = json_object();
+    json_t *list = NULL;
+    int rc =
+        client_call(pass->users->target, CLIENT_IDEMPOTENT,
+                    is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &list, err);
+    const json_t *names = json_object_get(list, is_user ? "users" : "roles");
+
+    if (rc == MS_OK) {
+        rc = collect_names(changes, is_user ? MS_AUTH_ADD_USER : MS_AUTH_ADD_ROLE, in_source, err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+
+        if (json_object_get(in_source, name) == NULL) {
+            rc = delete_extra(pass, is_user, name, err);
+        }
+        rc = rc == MS_OK ? pass->users->on_write(pass->users->ctx, 0, 0, err) : rc;
+    }
+    json_decref(list);
+    json_decref(in_source);
     return rc;
 }
 
@@ -297,16 +402,22 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     users->source_has_auth = false;
     users->user_names = json_object();
     users->role_names = json_object();
+    /* Delete first, because deleting the root role also revokes it from the copied users. */
+    rc = rc == MS_OK ? delete_extras(&pass, true, changes, err) : rc;
+    rc = rc == MS_OK ? delete_extras(&pass, false, changes, err) : rc;
     for (uint64_t done = 0; rc == MS_OK && buffer_take_frame(&changes, &encoded); done++) {
+        char name[MS_AUTH_NAME_BYTES_MAX + 1];
         struct ms_auth_change change;
 
-        rc = ms_auth_change_decode((const uint8_t *)encoded.data, encoded.len_bytes, &change) ==
-                     MS_OK
-                 ? write_change(&pass, &change, err)
-                 : ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
+        rc = decode_change(encoded, &change, name, err);
+        rc = rc == MS_OK ? write_change(&pass, &change, name, err) : rc;
         rc = rc == MS_OK ? users->on_write(users->ctx, done, 0, err) : rc;
     }
-    rc = rc == MS_OK ? delete_removed(&pass, err) : rc;
+    if (rc == MS_OK && users->target_has_auth && !users->source_has_auth) {
+        users->warn(
+            users->ctx,
+            "authentication is disabled in the source, but stays enabled in the target, where the user root keeps the root role");
+    }
     if (rc != MS_OK) {
         /* Another pass may follow. If this fails, that pass warns about the forgotten names. */
         (void)json_object_update(users->user_names, pass.old_users);
@@ -319,6 +430,24 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
 }
 
 /* ---- the whole copy ---- */
+
+/* Writes users->changes to the target, unless the target is known to have them already. */
+static int update_target(struct copy_users *users, struct ms_err *err)
+{
+    const struct copy_source target = {.client = users->target};
+    uint64_t revision = 0;
+    int rc = copy_source_auth_revision(&target, &revision, err);
+
+    if (rc != MS_OK || (users->is_written && revision == users->target_revision)) {
+        return rc;
+    }
+    rc = write_changes(users, users->changes, err);
+    if (rc == MS_OK) {
+        rc = copy_source_auth_revision(&target, &users->target_revision, err);
+    }
+    users->is_written = rc == MS_OK;
+    return rc;
+}
 
 int copy_users_sync(struct copy_users *users, struct ms_err *err)
 {
@@ -340,21 +469,32 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
     if (rc == MS_OK && has_any) {
         rc = copy_source_auth_revision(users->source, &revision, err);
     }
-    if (rc != MS_OK || (revision != 0 && revision == users->auth_revision)) {
-        return rc;
+    if (rc == MS_OK && revision != 0 && revision == users->auth_revision) {
+        return update_target(users, err);
     }
-    rc = has_any ? read_changes(users, &changes, err) : MS_OK;
-    if (rc == MS_OK && bytes_compare(buffer_peek(&changes), buffer_peek(&users->changes)) != 0) {
-        rc = write_changes(users, changes, err);
+    if (rc == MS_OK && has_any) {
+        rc = read_changes(users, &changes, err);
     }
     if (rc != MS_OK) {
         buffer_fini(&changes);
         return rc;
     }
+    users->is_written &= bytes_compare(buffer_peek(&changes), buffer_peek(&users->changes)) == 0;
     buffer_fini(&users->changes);
     users->changes = changes;
     users->auth_revision = revision;
-    return MS_OK;
+    return update_target(users, err);
+}
+
+int copy_users_skip(const struct copy_users *users, struct ms_err *err)
+{
+    bool has_any = false;
+    const int rc = copy_source_has_users(users->source, &has_any, err);
+
+    if (rc == MS_EPERM || (rc == MS_OK && has_any)) {
+        users->warn(users->ctx, "users and roles are not copied, because --from-prefix is given");
+    }
+    return rc == MS_EPERM ? MS_OK : rc;
 }
 
 int copy_users_enable(const struct copy_users *users, struct ms_err *err)

@@ -13,7 +13,7 @@
 struct copy_users {
     const struct copy_source *source;
     struct client *target;
-    bool may_replace;              /* If true, the target's own users and roles are overwritten. */
+    bool may_replace;              /* If true, the target's own users and roles are replaced. */
     copy_progress_fn *on_download; /* Receives the progress of the snapshot, in bytes. */
     copy_progress_fn *on_write;    /* Receives the number of changes that have been written. */
     void (*warn)(void *ctx, const char *text);
@@ -22,19 +22,27 @@ struct copy_users {
     bool is_denied;       /* True if the source's user may not read the users and roles. */
     bool source_has_auth; /* True if authentication is enabled in the source. */
     bool target_has_auth;
-    uint64_t auth_revision; /* The source's auth revision at the last copy, or 0 if unknown. */
-    struct buffer changes;  /* The source's users and roles at the last copy. */
-    /* The names of the users and of the roles that were copied, as sets. */
+    bool is_written;          /* True if `changes` were written to the target completely. */
+    uint64_t auth_revision;   /* The source's auth revision at the last copy, or 0 if unknown. */
+    uint64_t target_revision; /* The target's auth revision after the last copy. */
+    struct buffer changes;    /* The source's users and roles at the last copy. */
+    /*
+     * The names of the users and of the roles that were copied. A name maps to false if only the
+     * user's roles were copied, and to true otherwise.
+     */
     json_t *user_names;
     json_t *role_names;
 };
 
 /*
  * Makes the target's users and roles equal to the source's. Does nothing if they have not changed
- * since the last call. Keeps the users and roles that only the target ever had, and the target's
- * administrators if it has authentication enabled.
+ * since the last call. Without may_replace, keeps the users and roles that it did not create. Never
+ * locks the import or root out of the target. Warns about every difference that it leaves in place.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
+
+/* Warns that users and roles are not copied, if the source has any. */
+int copy_users_skip(const struct copy_users *users, struct ms_err *err);
 
 /* Enables authentication in the target if the source had it enabled at the last copy. */
 int copy_users_enable(const struct copy_users *users, struct ms_err *err);
