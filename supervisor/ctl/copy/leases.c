@@ -15,7 +15,7 @@
 #define HOLD_TIMEOUTS 6
 
 /*
- * etcd answers a TTL request only after it has applied its backlog, which can take longer than a
+ * etcd serves a TTL request only after it has applied its backlog, which can take longer than a
  * request's timeout while many leases expire. A batch of these requests gets this many attempts.
  */
 #define TTL_ATTEMPTS_MAX 6
