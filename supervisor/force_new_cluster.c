@@ -21,6 +21,7 @@
 #include "common/log.h"
 #include "common/node_files.h"
 #include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/helper.h"
@@ -187,7 +188,9 @@ static int build(const struct supervisor *s, struct ms_err *err)
 static int replace_entry(const struct supervisor *s, const char *name, struct ms_err *err)
 {
     char built[NAME_MAX];
-    char old_log[PATH_MAX] = "";
+    char path[PATH_MAX];
+    char old_log[PATH_MAX];
+    bool has_old_log;
     bool exists = false;
     int rc;
 
@@ -197,15 +200,13 @@ static int replace_entry(const struct supervisor *s, const char *name, struct ms
         return rc;
     }
     /* With --wal-dir, the log is a link. Its target must exist until the new log is in place. */
-    if (s->config.wal_dir[0] != '\0' && strcmp(name, MS_NODE_DIR_SNAPSHOTS) != 0 &&
-        readlinkat(s->datadir.dir_fd, name, old_log, sizeof(old_log) - 1) < 0) {
-        old_log[0] = '\0';
-    }
+    (void)snprintf(path, sizeof(path), "%s/%s", s->config.node_dir, name);
+    has_old_log = log_owner_resolve(path, old_log);
     rc = remove_entry(s, name, err);
     if (rc == MS_OK) {
         rc = rename_entry(s, built, name, err);
     }
-    return rc == MS_OK && old_log[0] == '/' ? directories_remove(old_log, err) : rc;
+    return rc == MS_OK && has_old_log ? log_owner_remove_log(old_log, err) : rc;
 }
 
 /* Makes the node forget the peer URLs of the old members. */

@@ -386,7 +386,7 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
 
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
-    struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .id = config->id};
+    struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1, .id = config->id};
     struct identity found;
     int rc;
 
@@ -556,8 +556,10 @@ void datadir_remove_memory_dirs(const struct ms_config *config)
 
 void datadir_close(struct datadir *datadir)
 {
+    ms_file_close(datadir->log_lock_fd);
     ms_file_close(datadir->lock_fd);
     ms_file_close(datadir->dir_fd);
+    datadir->log_lock_fd = -1;
     datadir->lock_fd = -1;
     datadir->dir_fd = -1;
 }

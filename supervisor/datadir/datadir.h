@@ -43,6 +43,7 @@ struct datadir {
      * duplicate of this descriptor is closed.
      */
     int lock_fd;
+    int log_lock_fd;  /* Locks the Raft log in --wal-dir, or is -1. Owned by this struct. */
     uint64_t id;      /* The member id in the identity file. */
     uint64_t data_id; /* Random id of the data directory. Never 0. */
     /*

@@ -26,12 +26,14 @@
 #include "common/log.h"
 #include "common/node_files.h"
 #include "supervisor/datadir/directories.h"
+#include "supervisor/datadir/log_owner.h"
 
 #define OLD_NAME        "log.old"
 #define PATH_BYTES      (MS_CONFIG_PATH_BYTES + 64)
 #define COPY_STEP_BYTES (1 << 30)
 
 struct paths {
+    const char *node_dir;
     const char *base;           /* --wal-dir */
     char target[PATH_BYTES];    /* the log's directory in `base` */
     char temporary[PATH_BYTES]; /* the name of `target` while it is incomplete */
@@ -57,27 +59,39 @@ static int set_exists(const char *path, bool *out, struct ms_err *err)
                                    : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
 }
 
-/* Deletes a log directory, or a link and the log directory that it points to, if they exist. */
-static int remove_log(const char *path, struct ms_err *err)
+/* Makes this data directory the owner of log_dir, and moves its lock there. */
+static int claim(struct datadir *datadir, const struct paths *paths, const char *log_dir,
+                 struct ms_err *err)
 {
-    char real[PATH_MAX];
+    ms_file_close(datadir->log_lock_fd);
+    return log_owner_claim(log_dir, paths->node_dir, &datadir->log_lock_fd, err);
+}
 
-    if (realpath(path, real) != NULL) {
-        const int fd = open(real, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        const int rc = fd < 0 ? ms_err_set(err, MS_EIO, errno, "cannot open %s", real)
-                              : ms_dir_remove_files(fd, NULL, real, err);
+/* Claims the log that the data directory links to, if --wal-dir created that log. */
+static int claim_linked_log(struct datadir *datadir, const struct paths *paths, struct ms_err *err)
+{
+    char log_dir[PATH_MAX];
 
-        ms_file_close(fd);
-        if (rc != MS_OK) {
-            return rc;
+    return log_owner_resolve(paths->link, log_dir) ? claim(datadir, paths, log_dir, err) : MS_OK;
+}
+
+/*
+ * Deletes the previous log, if there is one. The target of a link that the operator created is
+ * kept, because it has no owner file, and another data directory may link to it too.
+ */
+static int remove_old_log(struct datadir *datadir, const struct paths *paths, struct ms_err *err)
+{
+    char log_dir[PATH_MAX];
+    int rc = MS_OK;
+
+    /* After a move back to an earlier place, a leftover link can point to the current log. */
+    if (!is_same_file(paths->old, paths->link) && log_owner_resolve(paths->old, log_dir)) {
+        rc = claim(datadir, paths, log_dir, err);
+        if (rc == MS_OK) {
+            rc = log_owner_remove_log(log_dir, err);
         }
-        /* A link may point to a mount point, which cannot be removed. It stays behind, empty. */
-        (void)rmdir(real);
     }
-    if (remove(path) != 0 && errno != ENOENT) {
-        return ms_err_set(err, MS_EIO, errno, "cannot remove %s", path);
-    }
-    return MS_OK;
+    return rc == MS_OK ? directories_remove(paths->old, err) : rc;
 }
 
 static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_err *err)
@@ -105,13 +119,10 @@ static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_er
 /* Creates the target directory, with a copy of the current log if there is one. */
 static int create_target(const struct paths *paths, bool has_log, struct ms_err *err)
 {
-    int rc = directories_create(paths->base, err);
+    int rc = directories_sync_parents(paths->base, err);
 
     if (rc == MS_OK) {
-        rc = directories_sync_parents(paths->base, err);
-    }
-    if (rc == MS_OK) {
-        rc = remove_log(paths->temporary, err);
+        rc = directories_remove(paths->temporary, err);
     }
     if (rc == MS_OK && mkdir(paths->temporary, 0700) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "--wal-dir: cannot create %s", paths->temporary);
@@ -129,7 +140,7 @@ static int create_target(const struct paths *paths, bool has_log, struct ms_err 
         rc = datadir_sync(paths->temporary, err);
     }
     if (rc == MS_OK) {
-        rc = remove_log(paths->target, err);
+        rc = directories_remove(paths->target, err);
     }
     if (rc == MS_OK && rename(paths->temporary, paths->target) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot rename %s", paths->temporary);
@@ -137,7 +148,7 @@ static int create_target(const struct paths *paths, bool has_log, struct ms_err 
     return rc == MS_OK ? datadir_sync(paths->base, err) : rc;
 }
 
-static int replace_link(const struct paths *paths, const char *node_dir, struct ms_err *err)
+static int replace_link(const struct paths *paths, struct ms_err *err)
 {
     if (rename(paths->link, paths->old) != 0 && errno != ENOENT) {
         return ms_err_set(err, MS_EIO, errno, "cannot rename %s", paths->link);
@@ -145,11 +156,10 @@ static int replace_link(const struct paths *paths, const char *node_dir, struct 
     if (symlink(paths->target, paths->link) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create the link %s", paths->link);
     }
-    return datadir_sync(node_dir, err);
+    return datadir_sync(paths->node_dir, err);
 }
 
-static int move_log(const struct paths *paths, const struct datadir *datadir, const char *node_dir,
-                    struct ms_err *err)
+static int move_log(const struct paths *paths, struct datadir *datadir, struct ms_err *err)
 {
     struct stat st;
     bool has_log = false;
@@ -167,23 +177,25 @@ static int move_log(const struct paths *paths, const struct datadir *datadir, co
                         paths->target, paths->link);
     }
     if (rc == MS_OK && has_log) {
-        rc = remove_log(paths->old, err);
+        rc = remove_old_log(datadir, paths, err);
+    }
+    if (rc == MS_OK) {
+        rc = directories_create(paths->base, err);
+    }
+    if (rc == MS_OK) {
+        rc = claim(datadir, paths, paths->target, err);
     }
     if (rc == MS_OK && (has_log || !has_target)) {
         rc = create_target(paths, has_log, err);
     }
-    return rc == MS_OK ? replace_link(paths, node_dir, err) : rc;
+    return rc == MS_OK ? replace_link(paths, err) : rc;
 }
 
-int wal_dir_link(const struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
+int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
-    struct paths paths;
-    int rc = MS_OK;
+    struct paths paths = {.node_dir = config->node_dir, .base = config->wal_dir};
+    int rc;
 
-    if (config->wal_dir[0] == '\0') {
-        return MS_OK;
-    }
-    paths.base = config->wal_dir;
     (void)snprintf(paths.target, sizeof(paths.target), "%s/metastore-%016" PRIx64, paths.base,
                    datadir->data_id);
     (void)snprintf(paths.temporary, sizeof(paths.temporary), "%s/metastore-%016" PRIx64 ".new",
@@ -192,6 +204,10 @@ int wal_dir_link(const struct datadir *datadir, const struct ms_config *config, 
                    config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG
                                                            : MS_NODE_DIR_WAL);
     (void)snprintf(paths.old, sizeof(paths.old), "%s/" OLD_NAME, config->node_dir);
+    rc = claim_linked_log(datadir, &paths, err);
+    if (rc != MS_OK || paths.base[0] == '\0') {
+        return rc;
+    }
     /* --wal-dir may name the log's usual place, for example because that is a mount point. */
     if (strcmp(paths.base, paths.link) == 0 || is_same_file(paths.base, paths.link)) {
         return MS_OK;
@@ -201,11 +217,10 @@ int wal_dir_link(const struct datadir *datadir, const struct ms_config *config, 
         return ms_err_set(err, MS_EINVAL, 0, "--wal-dir must not be below %s", paths.link);
     }
     if (!is_same_file(paths.link, paths.target)) {
-        rc = move_log(&paths, datadir, config->node_dir, err);
+        rc = move_log(&paths, datadir, err);
     }
-    /* After a move back to an earlier place, a leftover link can point to the current log. */
-    if (rc == MS_OK && is_same_file(paths.old, paths.target) && unlink(paths.old) != 0) {
-        rc = ms_err_set(err, MS_EIO, errno, "cannot remove %s", paths.old);
+    if (rc == MS_OK) {
+        rc = remove_old_log(datadir, &paths, err);
     }
-    return rc == MS_OK ? remove_log(paths.old, err) : rc;
+    return rc == MS_OK ? claim_linked_log(datadir, &paths, err) : rc;
 }

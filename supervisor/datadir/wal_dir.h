@@ -3,7 +3,8 @@
  *
  * The log is stored in WAL_DIR/metastore-DATA_ID, and its usual place in the data directory becomes
  * a symbolic link. storaged and the offline commands follow that link, so they need no option.
- * Because the name contains the data id, a node never uses the log of another data directory.
+ * Because the name contains the data id, several nodes can share WAL_DIR. A copy of a data
+ * directory has the same data id, so log_owner.h ties the log to the original.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
 #define METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
@@ -15,11 +16,11 @@
 /*
  * Makes the data directory's link point into config->wal_dir, which is created if necessary. A log
  * that is stored elsewhere is moved there. If the move is interrupted, the next call completes it.
- * Does nothing if --wal-dir is not set.
+ * Even if --wal-dir is not set, a log that the option placed earlier is claimed and locked.
  *
  * Returns MS_ENOENT if the node has had a log that is now in neither place, MS_EINVAL if --wal-dir
- * is below the log's usual place, or MS_EIO.
+ * is below the log's usual place, MS_EBUSY if a log belongs to another data directory, or MS_EIO.
  */
-int wal_dir_link(const struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
+int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 
 #endif

@@ -176,7 +176,9 @@ class Members(Case):
 
     def test_force_new_cluster(self):
         self.force_new_cluster("--wal-dir=logs")
-        self.assertEqual(len(os.listdir(f"{self.dir}/logs")), 3)
+        names = sorted(os.listdir(f"{self.dir}/logs"))
+        self.assertEqual(len(names), 6)
+        self.assertEqual(names[1::2], [f"{log}.owner" for log in names[::2]])
 
     def test_a_forced_cluster_does_not_reuse_the_state_in_memory(self):
         node = self.start("a", self.listing("a"))

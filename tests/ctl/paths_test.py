@@ -4,7 +4,7 @@ import os
 import shutil
 import unittest
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports
+from fixture import CTL, FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, free_ports
 
 
 class Paths(Case):
@@ -16,7 +16,7 @@ class Paths(Case):
                         f"--liveness-deadline={LIVENESS_DEADLINE}")
 
     def logs_in(self, directory):
-        return glob.glob(f"{self.dir}/{directory}/metastore-*")
+        return glob.glob(f"{self.dir}/{directory}/metastore-*[0-9a-f]")
 
     def append(self, *options):
         """Starts the node, appends a character to a key, and kills the node. Returns the new value."""
@@ -48,6 +48,68 @@ class Paths(Case):
         self.execute(*self.command, "--wal-dir=first", status=FAILED)
         self.assertIn("the Raft log is in neither", self.stderr)
         self.assertEqual(self.append("--wal-dir=renamed"), "xxxxxx")
+
+    def files_in(self, directory):
+        """Returns the inode number and the modification time of everything below a directory."""
+        paths = glob.glob(f"{self.dir}/{directory}/**", recursive=True)
+        return {path: (os.stat(path).st_ino, os.stat(path).st_mtime_ns) for path in paths}
+
+    def is_rejected(self, *command):
+        self.execute(*command, status=FAILED)
+        self.assertIn("belongs to another data dir", self.stderr)
+
+    def test_a_copy_cannot_use_the_log_of_the_original(self):
+        self.append("--wal-dir=logs")
+        self.execute("cp", "-a", "data", "copy")
+        self.execute("cp", "-aL", "data", "full")
+        before = self.files_in("logs")
+        for options in ((), ("--wal-dir=logs",), ("--wal-dir=other",), ("--wal-dir=logs", "--force-new-cluster")):
+            self.is_rejected(*self.command, "--data-dir=copy", *options)
+        self.is_rejected(CTL, "check", "copy/1")
+        self.is_rejected(CTL, "restore", "copy/1", "--data-dir=restored")
+        self.is_rejected(*self.command, "--data-dir=full", "--wal-dir=logs")
+        os.rename(f"{self.dir}/copy/1/wal", f"{self.dir}/copy/1/log.old")
+        self.is_rejected(*self.command, "--data-dir=copy", "--wal-dir=logs")
+        self.assertEqual(self.append("--data-dir=full", "--wal-dir=other"), "xx")
+        self.ctl("restore", "data/1", "--data-dir=restored")
+        self.assertEqual(self.append("--data-dir=restored", "--wal-dir=other"), "xx")
+        self.assertEqual(self.files_in("logs"), before)
+
+        self.start_server(*self.command)
+        self.is_rejected(*self.command, "--data-dir=copy", "--wal-dir=logs")
+        self.assertEqual(self.ctl("get", "key").strip(), "x")
+
+    def test_a_data_directory_can_move(self):
+        self.append("--wal-dir=logs")
+        os.rename(f"{self.dir}/data", f"{self.dir}/renamed")
+        self.assertEqual(self.append("--data-dir=renamed"), "xx")
+
+        # A move to another machine copies both directories.
+        for name, new_name in (("renamed", "data"), ("logs", "moved")):
+            self.execute("cp", "-a", name, new_name)
+            shutil.rmtree(f"{self.dir}/{name}")
+        self.is_rejected(*self.command, "--wal-dir=moved")
+        log, = self.logs_in("moved")
+        self.assertIn(f"delete {log}.owner", self.stderr)
+        os.remove(f"{log}.owner")
+        node = self.start_server(*self.command, "--wal-dir=moved")
+        self.assertEqual(self.ctl("get", "key").strip(), "xx")
+
+        # The log of a running node is protected even without its owner file.
+        os.makedirs(f"{self.dir}/copy/1")
+        self.execute("cp", "-a", "data/1/identity", "data/1/wal", "copy/1")
+        os.remove(f"{log}.owner")
+        self.execute(*self.command, "--data-dir=copy", status=FAILED)
+        self.assertIn("in use by another node", self.stderr)
+        self.assertEqual(node.stop(), 0)
+
+    def test_the_target_of_the_operators_link_is_never_deleted(self):
+        self.append()
+        os.rename(f"{self.dir}/data/1/wal", f"{self.dir}/disk")
+        os.symlink(f"{self.dir}/disk", f"{self.dir}/data/1/wal")
+        before = self.files_in("disk")
+        self.assertEqual(self.append("--wal-dir=logs"), "xx")
+        self.assertEqual(self.files_in("disk"), before)
 
     @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "this build does not include RocksDB")
     def test_wal_dir_holds_a_rocksdb_log(self):

@@ -25,6 +25,7 @@
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/log_owner.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
 
@@ -156,7 +157,10 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     config->storage = info.storage;
     config->raft_log = info.raft_log;
     check->request.data_was_used = info.was_used;
-    rc = run_request(check, MS_OFFLINE_CHECK_NODE, -1, err);
+    rc = log_owner_check(path, err);
+    if (rc == MS_OK) {
+        rc = run_request(check, MS_OFFLINE_CHECK_NODE, -1, err);
+    }
     ms_file_close(info.lock_fd);
     return rc;
 }

@@ -335,7 +335,7 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
 static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
     struct ms_config *config = &restore->request.config;
-    struct datadir datadir = {.dir_fd = -1, .lock_fd = -1};
+    struct datadir datadir = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1};
     int rc = remove_leftover(restore->work_dir, err);
 
     if (rc != MS_OK) {

@@ -12,6 +12,7 @@
 
 #include "common/file.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/log_owner.h"
 
 /* Creates a temporary file in dir. The file is unlinked, so it disappears when it is closed. */
 static int open_scratch(const char *dir, int *out, struct ms_err *err)
@@ -41,6 +42,9 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
         return ms_err_set(err, MS_EINVAL, 0,
                           "%s is not a node directory (expected a path such as data/1)",
                           source->name);
+    }
+    if (rc == MS_OK) {
+        rc = log_owner_check(source->name, err);
     }
     if (rc == MS_OK) {
         rc = open_scratch(env->scratch_dir, &source->fd, err);
