@@ -47,6 +47,7 @@ enum {
     RECORD_DATA = 3
 };
 enum {
+    METADATA_MEMBER_ID = 1,
     METADATA_CLUSTER_ID = 2,
     HARD_STATE_COMMIT = 3,
     SNAPSHOT_INDEX = 1
@@ -266,6 +267,7 @@ static bool add_record(struct wal_scan *scan, struct etcd_bytes message)
     switch (record[RECORD_TYPE].integer) {
     case RECORD_METADATA:
         scan->report.cluster_id = fields[METADATA_CLUSTER_ID].integer;
+        scan->report.member_id = fields[METADATA_MEMBER_ID].integer;
         return true;
     case RECORD_ENTRY:
         add_entry(scan, fields);

@@ -30,6 +30,7 @@ struct etcd_wal_database {
 
 struct etcd_wal_report {
     uint64_t cluster_id;
+    uint64_t member_id;
     bool has_v2_writes; /* true if the WAL contains a write to a key of etcd's v2 API */
 };
 

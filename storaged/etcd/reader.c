@@ -248,6 +248,9 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
         rc = bolt_reader_scan(bolt, ETCD_BUCKET_ALARM, false, on_alarm, reader, err);
     }
     if (rc == MS_OK) {
+        rc = etcd_members_read(bolt, &reader->summary.members, err);
+    }
+    if (rc == MS_OK) {
         rc = etcd_auth_read(bolt, &reader->options->events, &reader->auth, err);
     }
     if (rc != MS_OK) {
@@ -262,21 +265,39 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
     return MS_OK;
 }
 
+/* Checks that the WAL that the user has named was written by a member that the database lists. */
+static int check_wal_owner(const struct reader *reader, uint64_t member_id, struct ms_err *err)
+{
+    bool is_found;
+    const int rc = etcd_members_find(&reader->bolt, member_id, &is_found, err);
+
+    if (rc == MS_OK && !is_found) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "the WAL in %s belongs to the member %" PRIx64 ", which is not in this "
+                          "cluster; set --etcd-wal-dir to the --wal-dir of this member",
+                          reader->options->wal_dir, member_id);
+    }
+    return rc;
+}
+
 /* Checks that a database without a checksum has all of the member's data. */
 static int check_member(struct reader *reader, struct ms_err *err)
 {
     const struct etcd_read_events *events = &reader->options->events;
     const struct etcd_member_files *files = &reader->files;
     struct etcd_wal_report report = {0};
-    int rc = files->wal_dir[0] == '\0'
-                 ? MS_ENOENT
-                 : etcd_wal_check(files->wal_dir, &reader->database, events, &report, err);
+    const char *named_dir = reader->options->wal_dir;
+    const char *wal_dir = named_dir != NULL ? named_dir : files->wal_dir;
+    int rc = wal_dir[0] == '\0' ? MS_ENOENT
+                                : etcd_wal_check(wal_dir, &reader->database, events, &report, err);
 
-    if (rc == MS_ENOENT && files->is_dir) {
+    if (rc == MS_ENOENT && (files->is_dir || wal_dir[0] != '\0')) {
         return ms_err_set(err, MS_EUNAVAILABLE, 0,
-                          "the database may lack acknowledged writes, and member/wal has no WAL to "
-                          "compare it with; if etcd ran with --wal-dir and was stopped gracefully, "
-                          "name the file member/snap/db instead of the directory");
+                          "the database may lack acknowledged writes, and %s has no WAL to "
+                          "compare it with; if etcd ran with --wal-dir, name that directory with "
+                          "--etcd-wal-dir; if the WAL is lost, copy the database to another "
+                          "directory and restore the copy",
+                          named_dir != NULL ? named_dir : "member/wal");
     }
     if (rc == MS_ENOENT) {
         etcd_warn(events, "this file has no checksum, and etcd's WAL is not next to it; if it was "
@@ -284,7 +305,10 @@ static int check_member(struct reader *reader, struct ms_err *err)
                           "acknowledged writes");
         return MS_OK;
     }
-    if (rc == MS_OK && !report.has_v2_writes) {
+    if (rc == MS_OK && named_dir != NULL) {
+        rc = check_wal_owner(reader, report.member_id, err);
+    }
+    if (rc == MS_OK && !report.has_v2_writes && files->snap_dir[0] != '\0') {
         rc = etcd_member_files_find_v2_keys(files->snap_dir, &report.has_v2_writes, err);
     }
     if (rc == MS_OK && report.has_v2_writes) {

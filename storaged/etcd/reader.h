@@ -14,6 +14,7 @@
 #include "common/err.h"
 #include "common/kv/kv.h"
 #include "storaged/etcd/read_events.h"
+#include "storaged/etcd/read_members.h"
 #include "storaged/snapshot/writer.h"
 
 /*
@@ -25,6 +26,7 @@
 struct etcd_read_options {
     /* a snapshot, a member's data directory, its directory `member`, or its file member/snap/db */
     const char *path;
+    const char *wal_dir;     /* the member's --wal-dir, or NULL if its WAL is in member/wal */
     const char *scratch_dir; /* directory for unnamed temporary files */
     size_t sort_bytes;       /* memory limit of each of the two sorters (sorter.h) */
     /* receives the converted snapshot, uncompressed; if NULL, the source is only checked */
@@ -34,6 +36,7 @@ struct etcd_read_options {
 
 struct etcd_summary {
     struct ms_store_meta meta;
+    struct etcd_members members;
     uint64_t cluster_id; /* etcd's cluster ID, or 0 if there is no WAL to read it from */
     uint64_t digest;     /* digest of the converted snapshot, or 0 if there is no output */
     size_t leases;
@@ -54,7 +57,8 @@ bool etcd_reader_recognizes(const char *path);
  *   MS_EBUSY         the member is running
  *   MS_EUNAVAILABLE  the member's database may lack acknowledged writes (read_wal.h)
  *   MS_EVERSION      a later version of etcd wrote the data
- *   MS_EINVAL        the data exceeds a limit of metastore, or the directory has no database
+ *   MS_EINVAL        the data exceeds a limit of metastore, the directory has no database, or
+ *                    wal_dir belongs to another cluster
  *   MS_EIO, MS_ENOSPC, MS_ENOMEM, MS_EFULL, or the output's error
  */
 int etcd_reader_run(const struct etcd_read_options *options, struct etcd_summary *out,

@@ -64,11 +64,13 @@ int from_etcd_run(const struct ms_offline_request *request, int fd,
     struct conversion conversion = {
         .events = events, .scratch_dir = request->scratch_dir, .fd = fd};
     const struct snapshot_output output = {.write = write_out, .ctx = &conversion};
-    const struct etcd_read_options options = {.path = request->file,
-                                              .scratch_dir = request->scratch_dir,
-                                              .sort_bytes = ETCD_READ_SORT_BYTES,
-                                              .output = fd >= 0 ? &output : NULL,
-                                              .events = {on_warning, on_progress, &conversion}};
+    const struct etcd_read_options options = {
+        .path = request->file,
+        .wal_dir = request->etcd_wal_dir[0] != '\0' ? request->etcd_wal_dir : NULL,
+        .scratch_dir = request->scratch_dir,
+        .sort_bytes = ETCD_READ_SORT_BYTES,
+        .output = fd >= 0 ? &output : NULL,
+        .events = {on_warning, on_progress, &conversion}};
     const int rc = etcd_reader_run(&options, out, err);
 
     if (rc == MS_OK) {

@@ -191,7 +191,8 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(NODE_DIR) | OPTION(NAME) |
                  OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) |
                  OPTION(STORAGE) | OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) |
-                 OPTION(KEEP_REVISION) | OPTION(JSON)},
+                 OPTION(KEEP_REVISION) | OPTION(ETCD_WAL_DIR) | OPTION(SHRINK_CLUSTER) |
+                 OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
      "The source may also be the data directory of a surviving member. If several\nsources are "
      "given, the one with the most up-to-date log is used.\n"
@@ -199,7 +200,7 @@ const struct ctl_command ctl_commands[] = {
      "member, is converted. The source is never modified.\n"
      "\nWith --name or an --initial-* option, --data-dir has no subdirectory N.\n",
      .run = ctl_restore},
-    {{"check", NULL, 1, 1, "check DIR|FILE", .options = OPTION(JSON)},
+    {{"check", NULL, 1, 1, "check DIR|FILE", .options = OPTION(ETCD_WAL_DIR) | OPTION(JSON)},
      "check a data directory or backup for corruption",
      .run = ctl_check},
     {{"completion", "bash", 0, 0, "completion bash", .options = 0},

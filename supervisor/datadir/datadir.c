@@ -329,12 +329,20 @@ static int compare_identity(const struct identity *found, const struct ms_config
                           config->node_dir, found->id, config->id);
     }
     if (strcmp(found->storage, storage_name(config->storage)) != 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was created with --storage %s, not %s",
-                          config->node_dir, found->storage, storage_name(config->storage));
+        return ms_err_set(
+            err, MS_EINVAL, 0,
+            "data dir %s was created with --storage %s, not %s; "
+            "set --storage to %s, or run `metastorectl restore` with `--storage %s` to create a new data dir",
+            config->node_dir, found->storage, storage_name(config->storage), found->storage,
+            storage_name(config->storage));
     }
     if (strcmp(found->raft_log, raft_log_name(config->raft_log)) != 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "data dir %s was created with --raft-log %s, not %s",
-                          config->node_dir, found->raft_log, raft_log_name(config->raft_log));
+        return ms_err_set(
+            err, MS_EINVAL, 0,
+            "data dir %s was created with --raft-log %s, not %s; "
+            "set --raft-log to %s, or run `metastorectl restore` with `--raft-log %s` to create a new data dir",
+            config->node_dir, found->raft_log, raft_log_name(config->raft_log), found->raft_log,
+            raft_log_name(config->raft_log));
     }
     return MS_OK;
 }

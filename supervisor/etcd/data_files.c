@@ -108,6 +108,11 @@ static void print_restore_command(const struct ms_config *config, const char *di
     } else {
         print_word(out, "SNAPSHOT");
     }
+    /* If etcd's log is only in the usual place, --wal-dir was added for metastore. */
+    if (config->wal_dir[0] != '\0' && (has_match(config->wal_dir, ".", ETCD_WAL_PATTERN) ||
+                                       !has_match(dir, "member/wal", ETCD_WAL_PATTERN))) {
+        print_option(out, "etcd-wal-dir", config->wal_dir);
+    }
     (void)fputs(strcmp(dir, config->node_dir) == 0 ? " --node-dir" : " --data-dir", out);
     print_word(out, "%s.metastore", dir);
     if (config->finds_id) {
@@ -119,7 +124,7 @@ static void print_restore_command(const struct ms_config *config, const char *di
         print_option(out, "cluster", config->cluster);
     }
     print_option(out, "token", config->cluster_token);
-    print_option(out, "storage", config->storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "");
+    print_option(out, "storage", config->storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory");
     print_option(out, "raft-log", config->raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "");
 }
 
@@ -139,10 +144,10 @@ static void print_remedy(const struct ms_config *config, const char *dir, const 
                       : " the following, with a snapshot of etcd in place of "
                         "SNAPSHOT, because the database file is missing");
     print_restore_command(config, dir, database, out);
-    (void)fputs("\n\nIn a cluster, restore every member from a copy of the same file, and with the "
-                "same list of all current members. Then put the new directory in place of the old "
-                "one, and start again:\n\n    chown -R --reference",
-                out);
+    (void)fputs(
+        "\n\nIn a cluster, restore every member from the same data: copy the data directory and the WAL of the member that was stopped last to the other machines. Give every member the same list of all current members. If the list above is out of date, the restore prints the current one. Then put the new directory in place of the old "
+        "one, and start again:\n\n    chown -R --reference",
+        out);
     print_word(out, "%s", dir);
     print_word(out, "%s.metastore", dir);
     (void)fputs(" && mv -T", out);

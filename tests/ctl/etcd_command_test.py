@@ -124,6 +124,13 @@ class EtcdCommand(Case):
         self.start_server(ETCD, *self.flags)
         self.assertIn('"rocksdb"', self.ctl("-S", "one.etcd/admin.sock", "--json", "status"))
 
+    @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "this build does not include RocksDB")
+    def test_the_wrong_engine_is_reported_with_a_remedy(self):
+        self.start_server(ETCD, *self.flags).stop()
+        self.execute(ETCD, *self.flags, status=FAILED, METASTORE_STORAGE="rocksdb")
+        self.assertIn("set METASTORE_STORAGE to memory, or run `metastorectl restore` with `--storage rocksdb`",
+                      self.stderr)
+
     def test_etcd_files_are_never_served_or_modified(self):
         for file in "member/snap/db", "member/wal/0000000000000000-0000000000000000.wal":
             path = pathlib.Path(self.dir, "old", file)
@@ -136,15 +143,52 @@ class EtcdCommand(Case):
                 self.assertEqual(contents(self.dir), before)
             shutil.rmtree(f"{self.dir}/old")
 
+    def printed_commands(self, *flags):
+        """Returns the commands that metastore prints when it is started on etcd's files."""
+        self.execute(ETCD, *flags, status=FAILED)
+        return re.findall(r"^    (.*)", self.stderr, re.M)
+
+    def shell(self, *commands, status=0):
+        return self.execute("sh", "-ec", "\n".join(commands), status=status,
+                            PATH=os.path.dirname(CTL) + ":" + os.defpath)
+
+    @needs_etcd
+    def test_the_printed_command_does_not_split_a_cluster(self):
+        """The flags of the first member do not list a member that was added later."""
+        self.flags += ["--heartbeat-interval=10", "--election-timeout=100"]
+        etcd = self.start_server("etcd", *self.flags)
+        etcdctl = ("etcdctl", f"--endpoints=127.0.0.1:{self.port}", "--command-timeout=30s")
+        added_url = f"http://127.0.0.1:{self.metrics_port}"
+        self.execute(*etcdctl, "member", "add", "two", "--learner", f"--peer-urls={added_url}")
+        self.execute(*etcdctl, "snapshot", "save", "snapshot.db")
+        etcd.stop()
+        restore, _ = self.printed_commands(*self.flags)
+        self.shell(restore, status=FAILED)
+        self.assertIn("--shrink-cluster", self.stderr)
+        self.assertFalse(os.path.exists(f"{self.dir}/one.etcd.metastore"))
+        members, = re.findall(r"^    --initial-cluster (.*)", self.stderr, re.M)
+        self.assertCountEqual([pair.split("=")[1] for pair in members.split(",")],
+                              [self.settings["listen-peer-urls"], added_url])
+
+        def restore_with(members, *options):
+            shutil.rmtree(f"{self.dir}/new", ignore_errors=True)
+            self.ctl("restore", "--name=one", f"--initial-cluster={members}", "--data-dir=new", *options)
+            return self.stderr
+
+        self.assertNotIn("--initial-cluster", restore_with(members, "one.etcd"))
+        self.assertIn(members, restore_with(members.replace(added_url, "http://127.0.0.1:1"), "one.etcd"))
+        self.assertIn(members, restore_with(self.settings["initial-cluster"], "snapshot.db"))
+        self.shell(f"{restore} --shrink-cluster")
+
     @needs_etcd
     def test_the_printed_commands_convert_etcd_files(self):
         self.flags += ["--data-dir=etcd's data", "--wal-dir=fast", "--heartbeat-interval=10", "--election-timeout=100"]
         etcd = self.start_server("etcd", *self.flags)
         self.execute("etcdctl", f"--endpoints=127.0.0.1:{self.port}", "put", "key", "value")
         etcd.stop()
-        self.execute(ETCD, *self.flags, status=FAILED)
-        commands = re.findall(r"^    (.*)", self.stderr, re.M)
-        self.execute("sh", "-ec", "\n".join(commands), PATH=os.path.dirname(CTL) + ":" + os.defpath)
+        commands = self.printed_commands(*self.flags)
+        self.assertRegex(commands[0], "--etcd-wal-dir .*/fast.* --storage memory")
+        self.shell(*commands)
         self.start_server(ETCD, *self.flags)
         self.assertEqual(self.raw("get", "key"), "value")
 

@@ -101,11 +101,11 @@ class EtcdFiles(Case):
     def log_in(self, name):
         self.token = self.call("auth/authenticate", name=name, password=f"{name}-password")["token"]
 
-    def assert_rejected(self, source, *texts):
-        self.ctl("restore", "--data-dir=new/data", source, status=FAILED)
+    def assert_rejected(self, source, *texts, options=()):
+        self.ctl("restore", "--data-dir=new/data", source, *options, status=FAILED)
         self.assertFalse(list(pathlib.Path(self.dir).glob("new")) + list(pathlib.Path(self.dir).glob(".*")))
         restore_output = self.stderr
-        check_output = self.ctl("check", source, status=FAILED) + self.stderr
+        check_output = self.ctl("check", source, *options, status=FAILED) + self.stderr
         for text in texts:
             self.assertIn(text, restore_output)
             self.assertIn(text, check_output)
@@ -186,9 +186,25 @@ class EtcdFiles(Case):
         wal.write_bytes(wal.read_bytes().replace(b"/b", b"/c"))
         self.assert_rejected(self.source / "unusual", f"{wal.name} is corrupt at byte")
         shutil.rmtree(self.source / "crashed/member/wal")
-        self.assert_rejected(self.source / "crashed", "has no WAL")
-        self.restore(self.source / "crashed/member/snap/db")
+        for source in "crashed", "crashed/member/snap/db":
+            self.assert_rejected(self.source / source, "has no WAL", "--etcd-wal-dir")
+        self.restore(shutil.copy(self.source / "crashed/member/snap/db", self.dir))
         self.assertIn("may lack acknowledged writes", self.stderr)
+
+    def test_wal_in_another_directory_is_checked(self):
+        self.unpack("3.5")
+        for member in "crashed", "stopped":
+            (self.source / member / "member/wal").rename(f"{self.dir}/{member}-wal")
+        crashed = self.source / "crashed/member/snap/db"
+        self.assert_rejected(crashed, "start etcd again", options=["--etcd-wal-dir=crashed-wal"])
+        self.assert_rejected(crashed, "missing has no WAL", options=["--etcd-wal-dir=missing"])
+        database = self.source / DATABASE
+        for source in database, shutil.copy(database, self.dir):
+            self.assertEqual(self.restore(source, "--etcd-wal-dir=stopped-wal")["revision"], self.revision)
+            self.assertEqual(self.stderr, "")
+        self.ctl("restore", "--data-dir=new", "--etcd-wal-dir=stopped-wal", database, crashed, status=USAGE)
+        database.write_bytes(database.read_bytes().replace(b"8e9e05c52164694d", b"8e9e05c52164694e"))
+        self.assert_rejected(database, "not in this cluster", options=["--etcd-wal-dir=stopped-wal"])
 
     @needs_etcd
     def test_running_member_is_rejected(self):

@@ -349,6 +349,10 @@ int ctl_check(const struct arguments *arguments)
         return ctl_failure(&err);
     }
     check->json = arguments_has(arguments, OPTION_JSON);
+    if (arguments_has(arguments, OPTION_ETCD_WAL_DIR)) {
+        (void)snprintf(check->request.etcd_wal_dir, sizeof(check->request.etcd_wal_dir), "%s",
+                       arguments->text[OPTION_ETCD_WAL_DIR]);
+    }
     check->signal_fd = -1;
     check->nodes = json_array();
     rc = run(check, arguments->operands[0], &err);

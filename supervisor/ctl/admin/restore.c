@@ -28,6 +28,7 @@
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_config.h"
+#include "supervisor/ctl/admin/restore_members.h"
 #include "supervisor/ctl/admin/restore_source.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
@@ -229,7 +230,12 @@ static int open_source(struct restore *restore, struct ms_err *err)
 {
     char scratch_dir[MS_CONFIG_PATH_BYTES];
     const struct restore_source_env work = {
-        .run = run_request, .ctx = restore, .scratch_dir = scratch_dir};
+        .run = run_request,
+        .ctx = restore,
+        .scratch_dir = scratch_dir,
+        .etcd_wal_dir = arguments_has(restore->arguments, OPTION_ETCD_WAL_DIR)
+                            ? restore->arguments->text[OPTION_ETCD_WAL_DIR]
+                            : NULL};
     int rc;
 
     (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
@@ -241,6 +247,10 @@ static int open_source(struct restore *restore, struct ms_err *err)
                         "--cluster must list only one member when restoring from the data dir "
                         "%s; add the other members afterwards",
                         restore->source.name);
+    }
+    if (rc == MS_OK && restore->source.is_etcd) {
+        rc = restore_members_check(restore->arguments, &restore->source,
+                                   restore->request.conf.member_count, err);
     }
     /* Only etcd's data directories have a cluster ID. Its snapshots do not. */
     if (rc == MS_OK && restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
@@ -484,6 +494,9 @@ int ctl_restore(const struct arguments *arguments)
         arguments_has(arguments, OPTION_MIN_REVISION)) {
         return arguments_usage_error(
             arguments, "--keep-revision and --min-revision contradict each other; give only one");
+    }
+    if (arguments_has(arguments, OPTION_ETCD_WAL_DIR) && arguments->operand_count > 1) {
+        return arguments_usage_error(arguments, "--etcd-wal-dir allows only one source");
     }
     restore = calloc(1, sizeof(*restore));
     if (restore == NULL) {

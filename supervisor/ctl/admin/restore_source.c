@@ -70,6 +70,10 @@ static int convert_etcd(const struct restore_source_env *env, struct ms_offline_
 
     request->work = MS_OFFLINE_READ_ETCD;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
+    if (env->etcd_wal_dir != NULL) {
+        (void)snprintf(request->etcd_wal_dir, sizeof(request->etcd_wal_dir), "%s",
+                       env->etcd_wal_dir);
+    }
     return rc == MS_OK ? env->run(env->ctx, request, source->fd, &source->info, err) : rc;
 }
 

@@ -33,7 +33,8 @@ struct restore_source_env {
     int (*run)(void *ctx, const struct ms_offline_request *request, int fd,
                struct ms_offline_response *done, struct ms_err *err);
     void *ctx;
-    const char *scratch_dir; /* Directory with enough free space for a temporary backup. */
+    const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
+    const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
 };
 
 /*
