@@ -35,8 +35,11 @@
 /* Maximum number of keys or leases in a batch. */
 #define MS_IMPORT_ITEMS_MAX 4096
 
-/* Upper limit for a floor and a version. It leaves space for both to grow within an int64_t. */
-#define MS_IMPORT_NUMBER_MAX (UINT64_C(1) << 62)
+/*
+ * Upper limit for a floor and a version. The state machine stores revisions in 56 bits, and both
+ * writes and restores must be able to raise the revision further.
+ */
+#define MS_IMPORT_NUMBER_MAX (UINT64_C(1) << 53)
 
 /* These numbers are stored on disk. */
 enum ms_import_action {

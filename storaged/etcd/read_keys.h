@@ -12,8 +12,11 @@
 #include "storaged/etcd/bolt_reader.h"
 #include "storaged/etcd/read_events.h"
 
-/* The highest revision, index or term that is accepted. It leaves space for later increases. */
-#define ETCD_NUMBER_MAX (UINT64_C(1) << 62)
+/*
+ * The highest revision, version or log index that is accepted. The state machine stores revisions
+ * in 56 bits, and they must be able to grow.
+ */
+#define ETCD_NUMBER_MAX (UINT64_C(1) << 55)
 
 struct etcd_keys;
 

@@ -18,6 +18,7 @@
 #include "common/decimal.h"
 #include "common/file.h"
 #include "common/version.h"
+#include "storaged/apply/revision_bump.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/etcd/bolt_reader.h"
 #include "storaged/etcd/member_files.h"
@@ -204,6 +205,11 @@ static int on_meta(void *ctx, struct etcd_bytes name, struct etcd_bytes value, s
     }
     if (etcd_bytes_equal(name, ETCD_META_TERM)) {
         reader->database.records_every_index = true;
+        /* A restore derives the new revision from the term by multiplying it. */
+        if (value.len_bytes == sizeof(uint64_t) &&
+            ms_be_get_u64(value.data) > ETCD_NUMBER_MAX / REVISION_BUMP_LONG_PER_TERM) {
+            return ms_err_set(err, MS_ECORRUPT, 0, "the Raft term is too large");
+        }
         return raise_to(&meta->applied_term, value, sizeof(uint64_t), err);
     }
     /* A compaction takes effect when it is scheduled, even if etcd has not finished it. */

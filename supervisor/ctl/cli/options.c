@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "common/config/client_variables.h"
+#include "common/kv/import.h"
 
 #define POSITIVE .min = 1, .max = INT64_MAX
 #define SECONDS  .min = 1, .max = OPTION_SECONDS_MAX
@@ -73,7 +74,7 @@ static const struct option_row rows[OPTION_END] = {
     [OPTION_TOKEN] = {"--token", "TEXT",
                       .help = "distinguishes clusters restored from the same backup"},
     [OPTION_MIN_REVISION] = {"--min-revision", "N", "use only revisions above N", .min = 1,
-                             .max = UINT64_C(1) << 62},
+                             .max = MS_IMPORT_NUMBER_MAX},
     [OPTION_KEEP_REVISION] = {"--keep-revision", "",
                               .help = "continue at the source's revision, for a planned move"},
     [OPTION_ETCD_WAL_DIR] = {"--etcd-wal-dir", "DIR",

@@ -127,3 +127,26 @@ Test(apply_import, a_lease_is_held_beyond_its_ttl_and_removed_only_without_keys)
 {
     for_each_engine(run_leases);
 }
+
+static enum ms_result_code import_floor(struct machine *m, uint64_t floor)
+{
+    uint8_t body[MS_IMPORT_HEADER_BYTES];
+
+    return apply_body(m, body, ms_import_put_header(&(struct ms_import){.floor = floor}, body));
+}
+
+static void run_highest_floor(struct machine *m)
+{
+    prepare(m);
+    cr_assert_eq(import_floor(m, UINT64_C(1) << 56), MS_RESULT_INVALID);
+    cr_assert_eq(import_floor(m, MS_IMPORT_NUMBER_MAX + 1), MS_RESULT_INVALID);
+    cr_assert_eq(import_floor(m, MS_IMPORT_NUMBER_MAX), MS_RESULT_OK);
+    cr_assert_eq(IMPORT(m, KV("a", 9, 3, 0)), MS_RESULT_OK);
+    machine_reopen(m);
+    cr_assert_gt(revision_of(m), MS_IMPORT_NUMBER_MAX);
+}
+
+Test(apply_import, a_floor_is_limited_so_that_writes_can_continue)
+{
+    for_each_engine(run_highest_floor);
+}
