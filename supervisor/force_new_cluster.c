@@ -184,6 +184,28 @@ static int build(const struct supervisor *s, struct ms_err *err)
 
 /* ---- replacing the old files ---- */
 
+/*
+ * Fails if BUILT_NAME/name exists and is not a real directory. storaged could have put a symbolic
+ * link there. Once that link was installed, storaged's sandbox would grant access to its target.
+ */
+static int check_built(const struct supervisor *s, const char *name, struct ms_err *err)
+{
+    const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+    const int built_fd = openat(s->datadir.dir_fd, BUILT_NAME, flags);
+    const int fd = built_fd < 0 ? -1 : openat(built_fd, name, flags);
+    int rc = MS_OK;
+
+    if (fd < 0 && errno != ENOENT) {
+        rc = ms_err_set(err, MS_EIO, errno,
+                        "cannot install %s/" BUILT_NAME "/%s, which must be a directory and not a "
+                        "link; unless you forced a new cluster, delete " BUILT_NAME,
+                        s->config.node_dir, name);
+    }
+    ms_file_close(fd);
+    ms_file_close(built_fd);
+    return rc;
+}
+
 /* Replaces the entry `name` with the new one, unless there is none or it has already been moved. */
 static int replace_entry(const struct supervisor *s, const char *name, struct ms_err *err)
 {
@@ -232,8 +254,14 @@ static int install(struct supervisor *s, struct ms_err *err)
                                            MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
-    int rc = create_marker(s, err);
+    int rc = MS_OK;
 
+    for (size_t i = 0; rc == MS_OK && i < sizeof(replaced) / sizeof(replaced[0]); i++) {
+        rc = check_built(s, replaced[i], err);
+    }
+    if (rc == MS_OK) {
+        rc = create_marker(s, err);
+    }
     for (size_t i = 0; rc == MS_OK && i < sizeof(obsolete) / sizeof(obsolete[0]); i++) {
         rc = remove_entry(s, obsolete[i], err);
     }

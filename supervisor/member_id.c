@@ -95,6 +95,40 @@ static int load_without_file(struct ms_config *config, const struct datadir_info
     return rc == MS_OK ? keep_only_self(config, info->id, err) : rc;
 }
 
+/* Returns true if --initial-cluster lists exactly these peer URLs for this node. */
+static bool is_listed(const struct ms_config *config, const char *urls)
+{
+    struct ms_config listed = *config;
+    char listed_urls[MS_PEER_URL_BYTES];
+    struct ms_err ignored;
+
+    return ms_initial_cluster_resolve(&listed, &ignored) == MS_OK &&
+           ms_config_own_urls(&listed, listed_urls) == MS_OK && strcmp(listed_urls, urls) == 0;
+}
+
+/*
+ * Rejects a Unix-domain socket that only the members file names as this node's peer URL. storaged
+ * can edit that file. The URL would create a socket file, and let raftd connect to such sockets.
+ */
+static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
+{
+    char urls[MS_PEER_URL_BYTES];
+    struct ms_peer_url url;
+
+    if (config->advertise_peer_urls[0] != '\0' || ms_config_own_urls(config, urls) != MS_OK) {
+        return MS_OK;
+    }
+    for (const char *rest = urls; ms_peer_urls_next(&rest, &url);) {
+        if (url.path[0] != '\0' && !is_listed(config, urls)) {
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "%s/members names a Unix-domain socket that is not in the options; "
+                              "set --advertise-peer-urls to this node's peer URLs",
+                              config->node_dir);
+        }
+    }
+    return MS_OK;
+}
+
 int member_id_load(struct ms_config *config, struct ms_err *err)
 {
     struct datadir_info info = {.id = 0};
@@ -117,7 +151,7 @@ int member_id_load(struct ms_config *config, struct ms_err *err)
         return load_without_file(config, &info, err);
     }
     config->id = info.id;
-    return rc;
+    return rc == MS_OK ? check_stored_urls(config, err) : rc;
 }
 
 static int ask_cluster(struct supervisor *s, struct ms_err *err)

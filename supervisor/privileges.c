@@ -126,8 +126,11 @@ static int create_dirs(const char *node_dir, const struct privileges_user *user,
 
 static int open_datadir(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
-    const int rc = datadir_open(config, out, err);
+    int rc = wal_dir_check_new(config, err);
 
+    if (rc == MS_OK) {
+        rc = datadir_open(config, out, err);
+    }
     return rc == MS_OK ? wal_dir_link(out, config, err) : rc;
 }
 

@@ -137,7 +137,7 @@ static int descend(int parent_fd, const char *name)
 /* Returns true if a file is missing or the certificate has expired. */
 static bool needs_new_files(int dir_fd)
 {
-    const int fd = ms_file_open(dir_fd, CERT_NAME, O_RDONLY);
+    const int fd = ms_file_open(dir_fd, CERT_NAME, O_RDONLY | O_NOFOLLOW);
     X509 *certificate = NULL;
     bool has_expired;
     BIO *pem;
@@ -237,6 +237,7 @@ int self_signed_prepare(const struct self_signed_request *request, struct ms_tls
         return ms_err_set(err, MS_EIO, ENAMETOOLONG,
                           "cannot create a self-signed certificate in %s", request->node_dir);
     }
+    settings->data_dir_bytes = (uint32_t)strlen(request->node_dir);
     dir_fd = open(request->node_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     dir_fd = descend(descend(dir_fd, DIR_NAME), request->kind);
     if (dir_fd < 0) {

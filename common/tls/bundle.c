@@ -41,6 +41,36 @@ const char *ms_tls_file_name(enum ms_tls_file file)
 }
 
 /*
+ * Opens one file, or returns -1 with errno set. Below the data directory, no symbolic link is
+ * followed, because storaged can create links there at any time.
+ */
+static int open_file(const struct ms_tls_settings *settings, enum ms_tls_file file)
+{
+    char path[sizeof(settings->paths[file])];
+    char *rest = path + settings->data_dir_bytes + 1;
+    int fd;
+
+    if (settings->data_dir_bytes == 0 || (file != MS_TLS_CERT && file != MS_TLS_KEY)) {
+        return ms_file_open(AT_FDCWD, settings->paths[file], O_RDONLY);
+    }
+    memcpy(path, settings->paths[file], sizeof(path));
+    path[settings->data_dir_bytes] = '\0';
+    fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    while (fd >= 0 && rest != NULL) {
+        const char *name = strsep(&rest, "/");
+        const int dir_fd = fd;
+        int saved;
+
+        fd = rest != NULL ? openat(dir_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+                          : ms_file_open(dir_fd, name, O_RDONLY | O_NOFOLLOW);
+        saved = errno;
+        (void)close(dir_fd);
+        errno = saved;
+    }
+    return fd;
+}
+
+/*
  * Copies one file to `offset` in the bundle, and records its length in the header. An empty file is
  * an error, because a length of 0 means that no file is configured.
  */
@@ -49,7 +79,7 @@ static int copy_file(struct header *header, enum ms_tls_file file, int bundle_fd
 {
     const char *name = ms_tls_file_name(file);
     const char *path = header->settings.paths[file];
-    const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    const int fd = open_file(&header->settings, file);
     uint8_t chunk[16384];
     size_t len_bytes = 0;
     int rc = MS_OK;

@@ -36,6 +36,8 @@ struct ms_tls_settings {
     uint32_t allows_no_certificate;
     /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */
     uint32_t allows_any_certificate;
+    /* If the certificate and the key are below the data directory, the length of its path. */
+    uint32_t data_dir_bytes;
 };
 
 /* A mapped bundle. All pointers are valid until ms_tls_bundle_unmap(). */

@@ -191,6 +191,25 @@ int log_owner_check(const char *node_dir, struct ms_err *err)
     return rc == MS_OK ? check_link(node_dir, MS_NODE_DIR_ROCKS_LOG, err) : rc;
 }
 
+bool log_owner_has_path(const char *log_dir, const char *node_dir)
+{
+    char path[OWNER_PATH_BYTES];
+    char record[RECORD_BYTES] = "";
+    char *rest = record;
+    const char *recorded;
+    bool is_read;
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
+    fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    is_read = fd >= 0 && ms_file_read_at(fd, record, sizeof(record) - 1, 0) > 0;
+    ms_file_close(fd);
+    (void)strsep(&rest, "\n");
+    recorded = strsep(&rest, "\n");
+    return is_read && recorded != NULL && realpath(node_dir, path) != NULL &&
+           strcmp(recorded, path) == 0;
+}
+
 int log_owner_remove_log(const char *log_dir, struct ms_err *err)
 {
     char path[OWNER_PATH_BYTES];

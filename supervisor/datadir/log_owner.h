@@ -34,6 +34,9 @@ int log_owner_claim(const char *log_dir, const char *node_dir, int *lock_fd, str
  */
 int log_owner_check(const char *node_dir, struct ms_err *err);
 
+/* Returns true if log_dir is a log whose owner was last used at the path of node_dir. */
+bool log_owner_has_path(const char *log_dir, const char *node_dir);
+
 /* Deletes log_dir and its owner file. The caller must own the log. Returns MS_EIO on failure. */
 int log_owner_remove_log(const char *log_dir, struct ms_err *err);
 

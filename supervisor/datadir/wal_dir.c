@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -23,6 +24,7 @@
 
 #include "common/dir.h"
 #include "common/file.h"
+#include "common/identity_file.h"
 #include "common/log.h"
 #include "common/node_files.h"
 #include "supervisor/datadir/directories.h"
@@ -97,7 +99,8 @@ static int remove_old_log(struct datadir *datadir, const struct paths *paths, st
 static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_err *err)
 {
     char to[PATH_BYTES + NAME_MAX + 1];
-    const int from_fd = ms_file_open(from->fd, from->name, O_RDONLY);
+    /* storaged could have created a link to a file that it may not read. */
+    const int from_fd = ms_file_open(from->fd, from->name, O_RDONLY | O_NOFOLLOW);
     ssize_t sent = -1;
     int to_fd = -1;
     int rc = MS_OK;
@@ -189,6 +192,57 @@ static int move_log(const struct paths *paths, struct datadir *datadir, struct m
         rc = create_target(paths, has_log, err);
     }
     return rc == MS_OK ? replace_link(paths, err) : rc;
+}
+
+static bool is_empty(const char *path)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+    const bool has_entry = ms_dir_next(&dir);
+
+    return ms_dir_close(&dir, MS_OK, path, NULL) == MS_OK && !has_entry;
+}
+
+/* Fails if the entry `name` of --wal-dir shows that the new data directory should have data. */
+static int check_entry(const struct ms_config *config, const char *name, struct ms_err *err)
+{
+    char path[PATH_BYTES + NAME_MAX];
+
+    (void)snprintf(path, sizeof(path), "%s/%s", config->wal_dir, name);
+    if (fnmatch(WAL_DIR_ETCD_PATTERN, name, 0) == 0) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "data dir %s is empty, but --wal-dir holds a log of etcd. Mount or "
+                          "correct the data dir. To start without that data, use another --wal-dir",
+                          config->node_dir);
+    }
+    if (log_owner_has_path(path, config->node_dir) && !is_empty(path)) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "data dir %s is empty, but --wal-dir holds its Raft log. Mount the data "
+                          "dir. To start without that data, use another --wal-dir or delete %s",
+                          config->node_dir, path);
+    }
+    return MS_OK;
+}
+
+int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
+{
+    char identity[PATH_BYTES];
+    struct ms_dir dir;
+    int rc;
+
+    (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, config->node_dir);
+    if (config->wal_dir[0] == '\0' || faccessat(AT_FDCWD, identity, F_OK, AT_EACCESS) == 0 ||
+        errno != ENOENT) {
+        return MS_OK;
+    }
+    dir = ms_dir_open(AT_FDCWD, config->wal_dir);
+    if (dir.error == ENOENT) {
+        return MS_OK;
+    }
+    rc = directories_create(config->node_dir, err); /* Only then does it have a real path. */
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        rc = check_entry(config, dir.name, err);
+    }
+    return ms_dir_close(&dir, rc, config->wal_dir, err);
 }
 
 int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)

@@ -13,6 +13,17 @@
 #include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
+/* etcd names a file of its log SEQUENCE-INDEX.wal, and metastore SEQUENCE.wal. */
+#define WAL_DIR_ETCD_PATTERN "*-*.wal"
+
+/*
+ * Returns MS_EINVAL if the data directory is new although --wal-dir holds a log of etcd, or a log
+ * that was last used at the data directory's path. The directory's disk is then probably not
+ * mounted. Returns MS_EIO on failure. Call this before datadir_open() gives the directory an
+ * identity.
+ */
+int wal_dir_check_new(const struct ms_config *config, struct ms_err *err);
+
 /*
  * Makes the data directory's link point into config->wal_dir, which is created if necessary. A log
  * that is stored elsewhere is moved there. If the move is interrupted, the next call completes it.

@@ -10,11 +10,9 @@
 
 #include "common/dir.h"
 #include "common/identity_file.h"
+#include "supervisor/datadir/wal_dir.h"
 
 #define PATH_BYTES (MS_CONFIG_PATH_BYTES + 64)
-
-/* etcd names a file of its log SEQUENCE-INDEX.wal, and metastore SEQUENCE.wal. */
-#define ETCD_WAL_PATTERN "*-*.wal"
 
 /* Returns 0 if `name` exists in dir, and otherwise the errno value of the lookup. */
 static int look_up(const char *dir, const char *name)
@@ -64,7 +62,7 @@ static const char *find_database(const char *dir)
     }
     /* With --wal-dir, metastore's own log can be in member/wal, and etcd's log can be in wal. */
     return has_match(dir, "member", "!(wal)") || has_match(dir, "member/wal", "!(metastore-*)") ||
-                   has_match(dir, "wal", ETCD_WAL_PATTERN)
+                   has_match(dir, "wal", WAL_DIR_ETCD_PATTERN)
                ? "member/snap/db"
                : NULL;
 }
@@ -109,8 +107,8 @@ static void print_restore_command(const struct ms_config *config, const char *di
         print_word(out, "SNAPSHOT");
     }
     /* If etcd's log is only in the usual place, --wal-dir was added for metastore. */
-    if (config->wal_dir[0] != '\0' && (has_match(config->wal_dir, ".", ETCD_WAL_PATTERN) ||
-                                       !has_match(dir, "member/wal", ETCD_WAL_PATTERN))) {
+    if (config->wal_dir[0] != '\0' && (has_match(config->wal_dir, ".", WAL_DIR_ETCD_PATTERN) ||
+                                       !has_match(dir, "member/wal", WAL_DIR_ETCD_PATTERN))) {
         print_option(out, "etcd-wal-dir", config->wal_dir);
     }
     (void)fputs(strcmp(dir, config->node_dir) == 0 ? " --node-dir" : " --data-dir", out);

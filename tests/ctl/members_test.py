@@ -211,6 +211,19 @@ class Members(Case):
         self.assertEqual(len({first, second, self.header("a")["cluster_id"]}), 3)
         self.assertEqual(self.on("a", "get", "key"), "value")
 
+    def test_only_the_options_can_name_a_unix_socket(self):
+        self.peer["a"] = f"unix://{self.dir}/own"
+        for _ in range(2):
+            self.assertEqual(self.start("a", self.listing("a")).stop(), 0)
+        with open(f"{self.dir}/a/members", "r+", encoding="utf-8") as file:
+            text = file.read().replace("/own", "/planted")
+            file.seek(0)
+            file.write(text)
+        for options in ((), (self.listing("a"),), (f"--listen-peer-urls={self.peer['b']}",)):
+            self.fails("names a Unix-domain socket that is not in the options", "a", *options)
+        self.start("a", f"--advertise-peer-urls={self.peer['a']}")
+        self.assertFalse(os.path.exists(f"{self.dir}/planted"))
+
     def test_plaintext_peers_beyond_loopback(self):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             try:

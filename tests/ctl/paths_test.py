@@ -111,6 +111,67 @@ class Paths(Case):
         self.assertEqual(self.append("--wal-dir=logs"), "xx")
         self.assertEqual(self.files_in("disk"), before)
 
+    def test_a_planted_link_is_not_installed_as_a_forced_cluster(self):
+        self.append()
+        os.mkdir(f"{self.dir}/target")
+        built = f"{self.dir}/data/1/force-new-cluster.new"
+        for name in ("snap", "wal", "raft-rocksdb"):
+            os.mkdir(built)
+            os.symlink(f"{self.dir}/target", f"{built}/{name}")
+            self.execute(*self.command, status=FAILED)
+            self.assertIn(f"{name}, which must be a directory and not a link", self.stderr)
+            shutil.rmtree(built)
+        self.assertEqual(self.append(), "xx")
+        self.assertEqual(os.listdir(f"{self.dir}/target"), [])
+
+    def test_moving_the_log_does_not_follow_a_planted_link(self):
+        self.append()
+        os.symlink(f"{self.dir}/data/1/identity", f"{self.dir}/data/1/wal/loot")
+        self.execute(*self.command, "--wal-dir=logs", status=FAILED)
+        self.assertIn("cannot copy the Raft log", self.stderr)
+        self.assertEqual(glob.glob(f"{self.dir}/logs/*/loot"), [])
+
+    def test_auto_tls_does_not_follow_planted_links(self):
+        command = (*self.command, "--auto-tls")
+        self.assertEqual(self.start_server(*command).stop(), 0)
+        for name in ("fixtures/client/key.pem", "fixtures/client/cert.pem", "fixtures/client"):
+            path = f"{self.dir}/data/1/{name}"
+            os.rename(path, f"{self.dir}/secret")
+            os.symlink(f"{self.dir}/secret", path)
+            self.execute(*command, status=FAILED)
+            self.assertRegex(self.stderr, f"cannot open .*{name}")
+            os.remove(path)
+            os.rename(f"{self.dir}/secret", path)
+
+    def test_planted_files_do_not_delete_the_log_of_a_neighbor(self):
+        self.append("--data-dir=neighbor", "--wal-dir=logs")
+        log, = self.logs_in("logs")
+        before = self.files_in(os.path.relpath(log, self.dir))
+        self.append("--wal-dir=logs")
+        old = f"{self.dir}/data/1/log.old"
+        os.symlink(log, old)
+        self.is_rejected(*self.command, "--wal-dir=logs")
+        os.remove(old)
+        os.symlink(f"{self.dir}/neighbor/1", old)
+        self.append("--wal-dir=logs")
+        shutil.copy(f"{self.dir}/neighbor/1/identity", f"{self.dir}/data/1/identity")
+        self.is_rejected(*self.command, "--wal-dir=logs")
+        self.assertEqual(self.files_in(os.path.relpath(log, self.dir)), before)
+
+    def test_an_empty_data_directory_is_rejected_if_wal_dir_has_its_log(self):
+        self.append("--wal-dir=logs")
+        log, = self.logs_in("logs")
+        os.rename(f"{self.dir}/data", f"{self.dir}/unmounted")
+        os.mkdir(f"{self.dir}/etcd")
+        with open(f"{self.dir}/etcd/{0:016}-{0:016}.wal", "wb"):
+            pass
+        for wal_dir, text in (("logs", f"delete {log}"), ("etcd", "holds a log of etcd")):
+            self.execute(*self.command, f"--wal-dir={wal_dir}", status=FAILED)
+            self.assertIn(text, self.stderr)
+            self.assertEqual(os.listdir(f"{self.dir}/data/1"), [])
+        shutil.rmtree(log)
+        self.assertEqual(self.append("--wal-dir=logs"), "x")
+
     @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "this build does not include RocksDB")
     def test_wal_dir_holds_a_rocksdb_log(self):
         self.append("--raft-log=rocksdb", "--wal-dir=first")
