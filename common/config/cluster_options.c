@@ -34,7 +34,7 @@ int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err)
 
 static int check_cluster(const struct ms_config *config, struct ms_err *err)
 {
-    struct ms_config_member members[MS_STATUS_MEMBERS_MAX];
+    struct ms_config_member members[MS_STATUS_MEMBERS_MAX] = {0};
     uint64_t count = ms_config_cluster_size(config);
 
     if (count > MS_STATUS_MEMBERS_MAX) {

@@ -18,7 +18,7 @@ static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const ui
 
     (void)name;
     if (name_bytes != sizeof(record_name) || value_bytes != sizeof(size->bytes)) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the record of the size of the keys");
+        return ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the stored database size");
     }
     size->bytes = ms_le_get_u64(value);
     size->is_complete = true;

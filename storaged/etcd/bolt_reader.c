@@ -246,7 +246,7 @@ static int claim_pages(struct scan *scan, uint64_t page, const uint8_t *header)
         if (isset(scan->visited, i)) {
             return corrupt_page(scan, i, "is referenced twice or is part of a cycle");
         }
-        setbit(scan->visited, i);
+        scan->visited[i / 8] |= (uint8_t)(1U << i % 8);
     }
     return MS_OK;
 }

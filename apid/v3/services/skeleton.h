@@ -10,7 +10,7 @@
 
 #include "apid/v3/services/pager.h"
 
-/* The place for the keys of one range. */
+/* A position in the encoded response at which the keys of one range will be inserted. */
 struct skeleton_gap {
     size_t offset; /* Position of the gap in the skeleton's text. */
     const struct ms_op *range;

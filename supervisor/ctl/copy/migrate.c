@@ -124,7 +124,7 @@ static int check_distinct(struct migration *migration, struct ms_err *err)
     struct client_lease marker = {.ttl_s = MARKER_TTL_S};
     uint64_t ttl_s = 0;
     struct page source_page;
-    struct page target_page;
+    struct page target_page = {0};
     int rc = copy_source_probe(&migration->copier.source, &source_page, err);
 
     if (rc == MS_OK) {

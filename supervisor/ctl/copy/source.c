@@ -145,12 +145,12 @@ int copy_source_save_snapshot(const struct copy_source *source, int fd,
     const struct client *client = source->client;
     const uint64_t start_ms = MIN(client->options.timeout_ms, UINT32_MAX) * SNAPSHOT_START_TIMEOUTS;
     struct download download = {.fd = fd, .give_up_at = ms_clock_add_ms(ms_clock_now(), start_ms)};
+    const struct v3_snapshot_request request = {};
     struct grpc_channel *channel = NULL;
     int rc = grpc_channel_create(&client->options.tls, &channel, err);
 
     if (rc == MS_OK) {
-        rc = client_begin_stream(client, channel, V3_CALL_SNAPSHOT, &(struct v3_snapshot_request){},
-                                 &download.call, err);
+        rc = client_begin_stream(client, channel, V3_CALL_SNAPSHOT, &request, &download.call, err);
     }
     while (rc == MS_OK && !grpc_is_complete(download.call)) {
         rc = save_part(client, &download, err);
