@@ -354,7 +354,9 @@ static int classify(struct etcd_keys *keys, const struct version *next, struct m
     }
     if ((next != NULL && next->revision <= compacted) ||
         (last->is_tombstone && last->revision < compacted)) {
-        setbit(keys->dropped, ms_be_get_u64(last->ordinal));
+        const uint64_t ordinal = ms_be_get_u64(last->ordinal);
+
+        keys->dropped[ordinal / 8] |= (uint8_t)(1U << ordinal % 8);
     } else if (last->is_tombstone) {
         add_history(keys, last, last);
     } else if (next != NULL) {
