@@ -124,6 +124,9 @@ class Members(Case):
         self.kill(node)
         node = self.start("b", self.listing("b"), tls)
         until(lambda: "members" in self.call("a", "cluster/member/promote", ID=91))
+        for unknown in (0, 92, 2**64 - 1):
+            for path in ("cluster/member/promote", "cluster/member/remove"):
+                self.assertEqual(self.call("a", path, ID=str(unknown))["error"], "etcdserver: member not found")
         self.assertEqual(self.header("b")["member_id"], 91)
         self.join_fails("has already been bootstrapped", "b", *join, "--node-dir=empty", f"--port={self.port['d']}",
                         f"--listen-peer-urls={self.peer['d']}")

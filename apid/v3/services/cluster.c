@@ -113,7 +113,9 @@ static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
     case MS_MEMBER_OK:
         return V3_ERROR_NONE;
     case MS_MEMBER_INVALID:
-        return V3_ERROR_BAD_MEMBER_URLS;
+        /* etcd's clients may name any 64-bit ID. No member has an ID outside this range. */
+        return rpc->change.id == 0 || rpc->change.id > INT64_MAX ? V3_ERROR_NO_MEMBER
+                                                                 : V3_ERROR_BAD_MEMBER_URLS;
     case MS_MEMBER_NOT_FOUND:
         return V3_ERROR_NO_MEMBER;
     case MS_MEMBER_CONFLICT:
