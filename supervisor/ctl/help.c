@@ -28,7 +28,9 @@ int ctl_manual_end(void)
 static const char *group_of(const struct ctl_command *command)
 {
     if (command->run_data != NULL) {
-        return "Data commands (over HTTP or HTTPS, to any node)";
+        return command->run != NULL
+                   ? "Cluster commands (over the admin socket, or to any node with --endpoints)"
+                   : "Data commands (over HTTP or HTTPS, to any node)";
     }
     return (command->syntax.options & OPTION(SOCKET)) != 0 ? "Node commands (over the admin socket)"
                                                            : "Offline commands";

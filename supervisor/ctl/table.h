@@ -14,11 +14,11 @@ struct ctl_command {
     const char *summary;
     /* Long help, or NULL. Each line ends in a newline, and examples are indented. */
     const char *details;
-    /* Handler of a data command (a command that uses the etcd API). NULL for all other commands. */
+    /* Handler that uses the client API, or NULL. */
     data_command_fn *run_data;
     /*
-     * Handler of a command that does not use the etcd API (run_data is NULL). Returns the exit
-     * status.
+     * Handler that does not use the client API, or NULL. Returns the exit status. If a command has
+     * both handlers, local_uses_endpoints() selects one.
      */
     int (*run)(const struct arguments *arguments);
 };

@@ -228,6 +228,13 @@ bool arguments_has(const struct arguments *arguments, enum option_id id)
     return (arguments->given & OPTION_BIT(id)) != 0;
 }
 
+bool arguments_want_json(const struct arguments *arguments)
+{
+    const char *output = arguments->text[OPTION_OUTPUT];
+
+    return arguments_has(arguments, OPTION_JSON) || (output != NULL && strcmp(output, "json") == 0);
+}
+
 int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
                      struct ms_err *err)
 {

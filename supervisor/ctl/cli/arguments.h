@@ -80,6 +80,9 @@ int arguments_bind(struct arguments *arguments, const struct syntax *syntax, str
 /* Returns true if the option was given on the command line. */
 bool arguments_has(const struct arguments *arguments, enum option_id id);
 
+/* Returns true if --json or --output selects JSON. Call it after arguments_bind(). */
+bool arguments_want_json(const struct arguments *arguments);
+
 /*
  * Returns MS_EUSAGE if any option in the bit set `options` was given on the command line. The
  * message states that the option cannot be used with `what`.

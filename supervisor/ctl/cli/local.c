@@ -56,6 +56,18 @@ const char *local_socket(const struct arguments *arguments, char buffer[static L
     return usual;
 }
 
+int local_uses_endpoints(const struct arguments *arguments, bool *out, struct ms_err *err)
+{
+    if (arguments_has(arguments, OPTION_SOCKET)) {
+        *out = false;
+        return arguments_forbid(arguments, OPTIONS_CONNECTION, options_row(OPTION_SOCKET)->flag,
+                                err);
+    }
+    *out = (arguments->given & OPTIONS_CONNECTION) != 0 ||
+           (arguments->text[OPTION_SOCKET] == NULL && arguments->text[OPTION_ENDPOINTS] != NULL);
+    return MS_OK;
+}
+
 /* Appends the node's client listen URLs to dst, with loopback in place of a wildcard address. */
 static void append_listen_urls(const struct ms_config *config,
                                char dst[static LOCAL_ENDPOINTS_BYTES])

@@ -19,6 +19,14 @@
 const char *local_socket(const struct arguments *arguments, char buffer[static LOCAL_SOCKET_BYTES]);
 
 /*
+ * For a command that can use both the admin socket and the client API, sets *out to true if it must
+ * use the client API. An option on the command line takes precedence over the environment. In the
+ * environment, the socket takes precedence over the endpoints. Returns MS_EUSAGE if the command
+ * line has options for both.
+ */
+int local_uses_endpoints(const struct arguments *arguments, bool *out, struct ms_err *err);
+
+/*
  * Writes the API URLs of the default node to dst. Returns MS_EIO if the service's configuration
  * cannot be loaded.
  */

@@ -75,10 +75,12 @@ enum option_id {
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
 _Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
 
-/* Options accepted by all data commands (the commands that use the etcd API). */
-#define OPTIONS_DATA                                                                  \
+/* Options that have a meaning only for a connection to the client API. */
+#define OPTIONS_CONNECTION                                                            \
     (OPTION(ENDPOINTS) | OPTION(CACERT) | OPTION(CERT) | OPTION(KEY) | OPTION(USER) | \
-     OPTION(PASSWORD) | OPTION(PASSWORD_FILE) | OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
+     OPTION(PASSWORD) | OPTION(PASSWORD_FILE))
+/* Options accepted by all data commands (the commands that use the etcd API). */
+#define OPTIONS_DATA (OPTIONS_CONNECTION | OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
 /* Options accepted by all commands that use the admin socket. */
 #define OPTIONS_NODE (OPTION(SOCKET) | OPTION(JSON))
 /* Options of `import --from`. */

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/base64.h"
 #include "common/clock.h"
 #include "common/config/options.h"
 #include "common/config/peer_url.h"
@@ -233,6 +234,27 @@ static int keep_token(struct client *client, struct ms_err *err)
                : ms_err_set(err, MS_EPROTO, 0, "the login response contains no valid token");
 }
 
+/* Stores HTTP Basic credentials in place of a token. */
+static int keep_password(struct client *client, struct ms_err *err)
+{
+    static const char scheme[] = "Basic ";
+    char *pair;
+    const int pair_bytes = asprintf(&pair, "%s:%s", client->options.user, client->options.password);
+
+    if (pair_bytes < 0) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    client->token = calloc(1, sizeof(scheme) + MS_BASE64_ENCODED_BYTES((size_t)pair_bytes));
+    if (client->token != NULL) {
+        (void)ms_base64_encode((const uint8_t *)pair, (size_t)pair_bytes,
+                               stpcpy(client->token, scheme));
+        client->needs_login = false;
+    }
+    explicit_bzero(pair, (size_t)pair_bytes);
+    free(pair);
+    return client->token != NULL ? MS_OK : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+}
+
 /* Gets a new token. If authentication is disabled, the client continues without a token. */
 static int log_in(struct client *client, enum client_call kind, struct ms_instant until,
                   struct ms_err *err)
@@ -244,6 +266,10 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
 
     free(client->token);
     client->token = NULL;
+    /* HTTP Basic credentials cannot hold a user name with a colon. */
+    if (client->sends_password && strchr(client->options.user, ':') == NULL) {
+        return keep_password(client, err);
+    }
     rc = ms_utf8_is_valid(request.name.data, request.name.len_bytes) &&
                  ms_utf8_is_valid(request.password.data, request.password.len_bytes)
              ? exchange(client, &call, until, err)

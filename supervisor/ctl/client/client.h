@@ -50,6 +50,11 @@ struct client {
     int interrupt_fd;
     struct ms_instant not_after; /* Absolute deadline for all calls. */
     struct connection_ticker ticker;
+    /*
+     * If the caller sets this before the first call, requests carry the password instead of a
+     * token. Only metastore accepts that. It works without a quorum, which a login may need.
+     */
+    bool sends_password;
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
