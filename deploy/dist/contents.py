@@ -1,0 +1,139 @@
+"""Finds the third-party files that the tarball and the image bundle, and describes their origin.
+
+Every bundled file comes from an installed Debian package, and is copied unchanged.
+"""
+import dataclasses
+import functools
+import os
+import re
+import subprocess
+from pathlib import Path
+
+# The license of the bundled files of each Debian source package, as an SPDX expression. Debian's
+# copyright files cannot supply this, because they also cover files that are not bundled.
+LICENSES = {
+    "bzip2": "bzip2-1.0.6",
+    "ca-certificates": "MPL-2.0",
+    "gcc": "GPL-3.0-or-later WITH GCC-exception-3.1",
+    "gflags": "BSD-3-Clause",
+    "glibc": "LGPL-2.1-or-later",
+    "h2o": "MIT",
+    "jansson": "MIT",
+    "libcap2": "BSD-3-Clause OR GPL-2.0-only",
+    "libgcrypt20": "LGPL-2.1-or-later",
+    "libgpg-error": "LGPL-2.1-or-later",
+    "libinih": "BSD-3-Clause",
+    "libseccomp": "LGPL-2.1-only",
+    "libsodium": "ISC",
+    "liburing": "MIT",
+    "libuv1": "MIT",
+    "libxcrypt": "LGPL-2.1-or-later",
+    "libyaml": "MIT",
+    "libzstd": "BSD-3-Clause OR GPL-2.0-only",
+    "lmdb": "OLDAP-2.8",
+    "lz4": "BSD-2-Clause",
+    "nghttp2": "MIT",
+    "openssl": "Apache-2.0",
+    "rocksdb": "Apache-2.0 OR GPL-2.0-only",
+    "snappy": "BSD-3-Clause",
+    "systemd": "LGPL-2.1-or-later",
+    "wslay": "MIT",
+    "xxhash": "BSD-2-Clause",
+    "xz-utils": "LicenseRef-public-domain",
+    "zlib": "Zlib",
+}
+
+PACKAGE_FIELDS = "${Package}\t${Version}\t${Architecture}\t${source:Package}\t${source:Version}"
+
+
+class Error(Exception):
+    """A failure whose message is complete enough to be shown without a traceback."""
+
+
+def run(*command):
+    """Runs a command and returns its output. The caller's library path and locale do not apply."""
+    environment = {"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin", "LC_ALL": "C"}
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise Error(f"{' '.join(map(str, command))} failed: {result.stderr.strip()}")
+    return result.stdout
+
+
+@dataclasses.dataclass(frozen=True, order=True)
+class Package:
+    """A Debian package. `root` is the directory in which it is installed or unpacked."""
+
+    name: str
+    version: str
+    architecture: str
+    source: str
+    source_version: str
+    root: Path = Path("/")
+
+    @property
+    def license(self):
+        """The SPDX expression, or None if LICENSES lacks the package."""
+        return LICENSES.get(re.sub(r"^gcc-\d+$", "gcc", self.source))
+
+    def license_files(self):
+        """Returns {relative path: content} for the copyright file and the texts that it refers to."""
+        text = (self.root / "usr/share/doc" / self.name / "copyright").read_bytes()
+        files = {f"{self.name}/copyright": text}
+        for name in re.findall(rb"/usr/share/common-licenses/([\w.-]*\w)", text):
+            path = Path("/usr/share/common-licenses", name.decode())
+            if path.exists():
+                files[f"common-licenses/{path.name}"] = path.read_bytes()
+        return files
+
+
+@functools.cache
+def installed_package(name):
+    """Returns the installed package with this name."""
+    return Package(*run("dpkg-query", "--show", f"--showformat={PACKAGE_FIELDS}", name).split("\t"))
+
+
+@dataclasses.dataclass(frozen=True)
+class Library:
+    """A shared library. `name` is the file name that the dynamic loader looks for."""
+
+    name: str
+    path: Path
+    package: Package
+
+    @property
+    def is_glibc(self):
+        return self.package.source == "glibc"
+
+
+def find_libraries(executable, loaded_later):
+    """Returns the libraries that the executable needs, including the dynamic loader.
+
+    loaded_later lists the paths of the libraries that the executable opens with dlopen().
+    """
+    paths = set(map(str, loaded_later))
+    for file in (executable, *loaded_later):
+        listing = run("ldd", file)
+        if "not found" in listing:
+            raise Error(f"{file} needs a library that is not installed; run 'make deps':\n{listing}")
+        paths.update(re.findall(r"(?:=> |^\s+)(/\S+) \(0x", listing, re.MULTILINE))
+    real_paths = {Path(path).name: Path(path).resolve() for path in paths}
+    # dpkg knows a file by its path in either /lib or /usr/lib, so the patterns match both.
+    patterns = {name: "*" + str(path).removeprefix("/usr") for name, path in real_paths.items()}
+    try:
+        lines = run("dpkg-query", "--search", *patterns.values()).splitlines()
+    except Error as error:
+        raise Error(f"only libraries from Debian packages can be bundled: {error}") from None
+    owners = {"*" + path.removeprefix("/usr"): owner for owner, path in (line.rsplit(": ", 1) for line in lines)}
+    return [Library(name, real_paths[name], installed_package(owners[patterns[name]])) for name in sorted(real_paths)]
+
+
+def required_glibc(files):
+    """Returns the oldest glibc version that can load all of the ELF files, as a tuple of numbers."""
+    listing = run("readelf", "--version-info", "--wide", *files)
+    return max(tuple(map(int, version)) for version in re.findall(r"Name: GLIBC_(\d+)\.(\d+)\S*\s+Flags", listing))
+
+
+def certificate_authorities():
+    """Returns the public CA certificates. The CAs that were added to this machine are left out."""
+    paths = run("dpkg-query", "--listfiles", "ca-certificates").splitlines()
+    return b"".join(Path(path).read_bytes().rstrip() + b"\n" for path in sorted(paths) if path.endswith(".crt"))
