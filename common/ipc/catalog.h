@@ -732,10 +732,15 @@ struct ms_store_result {
     uint32_t is_busy;
 };
 
+enum ms_backup_format {
+    MS_BACKUP_ETCD = 0,     /* etcd's format, without the SHA-256 (storaged/etcd/schema.h) */
+    MS_BACKUP_NATIVE = 1,   /* storaged/snapshot/format.h */
+    MS_BACKUP_WITH_LOG = 2, /* the native format, with the log entries that are not yet applied */
+};
+
 /*
- * BACKUP_READ: requests the next chunk of a backup for a client. The backup is a snapshot in etcd's
- * format, without the SHA-256 (storaged/etcd/schema.h). The snapshot is at least as new as the
- * state at the time of the first BACKUP_READ.
+ * BACKUP_READ: requests the next chunk of a backup for a client. The backup is a snapshot that is
+ * at least as new as the state at the time of the first BACKUP_READ.
  *
  * Each request is followed by one BACKUP_CHUNK response, which is delayed until the chunk exists.
  * The chunks must be read in order. The chunk that ends at offset size_bytes is the last.
@@ -744,6 +749,8 @@ struct ms_backup_read {
     /* backup id, shared by all chunks of the backup; unique within one run of the apid process */
     uint64_t request;
     uint64_t offset; /* byte offset of the requested chunk; 0 starts the backup */
+    uint32_t format; /* enum ms_backup_format */
+    uint32_t pad;
 };
 
 struct ms_backup_chunk {

@@ -43,7 +43,7 @@ static const char function[] =
  * Prints the flags of the given options as part of the bash completion script, followed by the
  * closing quote and a newline.
  */
-static void print_flags(uint64_t options)
+static void print_flags(option_set options)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = ctl_manual_option(options | OPTION(HELP), id);

@@ -43,7 +43,7 @@ const char *ctl_manual_heading(const struct ctl_command *command)
     return command == ctl_commands || strcmp(group, group_of(command - 1)) != 0 ? group : NULL;
 }
 
-const struct option_row *ctl_manual_option(uint64_t options, enum option_id id)
+const struct option_row *ctl_manual_option(option_set options, enum option_id id)
 {
     return (options & OPTION_BIT(id)) != 0 && options_row(id)->help != NULL ? options_row(id)
                                                                             : NULL;
@@ -95,7 +95,7 @@ static void print_remark(struct paragraph *paragraph, const char *before, const 
     }
 }
 
-static void print_options(uint64_t options)
+static void print_options(option_set options)
 {
     (void)puts("\nOptions:");
     for (enum option_id id = 0; id < OPTION_END; id++) {
@@ -143,7 +143,7 @@ static void print_overview(void)
 
 static void print_command(const struct ctl_command *first)
 {
-    uint64_t options = OPTION(HELP);
+    option_set options = OPTION(HELP);
 
     for (const struct ctl_command *row = first; row != NULL; row = ctl_command_sibling(row)) {
         (void)printf("%6s metastorectl %s\n         %s\n",

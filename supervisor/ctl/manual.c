@@ -36,7 +36,7 @@ static void print_details(const char *details)
     }
 }
 
-static void print_options(uint64_t options)
+static void print_options(option_set options)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {
         const struct option_row *row = ctl_manual_option(options, id);

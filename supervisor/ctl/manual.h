@@ -34,6 +34,6 @@ const char *ctl_manual_heading(const struct ctl_command *command);
  * Returns the table row of option `id` if that option is in the bit set `options` and has a help
  * text. Returns NULL otherwise.
  */
-const struct option_row *ctl_manual_option(uint64_t options, enum option_id id);
+const struct option_row *ctl_manual_option(option_set options, enum option_id id);
 
 #endif

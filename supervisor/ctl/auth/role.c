@@ -204,7 +204,7 @@ int ctl_role_delete(struct command_context *ctx, struct ms_err *err)
 static int parse_keys(const struct command_context *ctx, size_t position, json_t **out,
                       struct ms_err *err)
 {
-    const uint64_t range_options = OPTION(PREFIX) | OPTION(OPEN_ENDED);
+    const option_set range_options = OPTION(PREFIX) | OPTION(OPEN_ENDED);
     const struct arguments *arguments = ctx->arguments;
     const struct bytes key = bytes_of(arguments->operands[position]);
     const char *end_text = arguments->operands[position + 1];

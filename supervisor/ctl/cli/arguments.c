@@ -235,7 +235,7 @@ bool arguments_want_json(const struct arguments *arguments)
     return arguments_has(arguments, OPTION_JSON) || (output != NULL && strcmp(output, "json") == 0);
 }
 
-int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
+int arguments_forbid(const struct arguments *arguments, option_set options, const char *what,
                      struct ms_err *err)
 {
     for (enum option_id id = 0; id < OPTION_END; id++) {

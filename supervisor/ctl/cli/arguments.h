@@ -27,7 +27,7 @@ struct syntax {
     size_t operands_min;
     size_t operands_max;
     const char *usage;
-    uint64_t options;
+    option_set options;
     /*
      * True if the arguments after "--" specify a program to run. If false, those arguments are
      * ordinary operands of the command.
@@ -44,7 +44,7 @@ struct arguments {
     char *positional[ARGUMENTS_MAX + 1]; /* Positional arguments, NULL-terminated. */
     size_t positional_count;
     char *const *program; /* NULL-terminated arguments after "--", or NULL if there are none. */
-    uint64_t given;       /* Bit set of the options given on the command line. */
+    option_set given;     /* Bit set of the options given on the command line. */
     /* Value of each option as text, or NULL if the option has no value. */
     const char *text[OPTION_END];
     char credentials[ARGUMENTS_CREDENTIALS_BYTES]; /* Storage for the copied credentials. */
@@ -87,7 +87,7 @@ bool arguments_want_json(const struct arguments *arguments);
  * Returns MS_EUSAGE if any option in the bit set `options` was given on the command line. The
  * message states that the option cannot be used with `what`.
  */
-int arguments_forbid(const struct arguments *arguments, uint64_t options, const char *what,
+int arguments_forbid(const struct arguments *arguments, option_set options, const char *what,
                      struct ms_err *err);
 
 /* Prints text as a usage error, with a hint to run --help. Returns MS_EXIT_USAGE. */

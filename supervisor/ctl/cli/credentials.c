@@ -202,7 +202,7 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
                      enum credentials_purpose purpose, struct ms_err *err)
 {
     const struct login_options *options = &login_options[purpose];
-    const uint64_t password_options = OPTION_BIT(options->password) | OPTION_BIT(options->file);
+    const option_set password_options = OPTION_BIT(options->password) | OPTION_BIT(options->file);
     const bool has_option = (arguments->given & password_options) != 0;
     const char *user = arguments->text[options->user];
     const char *password = arguments->text[options->password];

@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "common/config/client_variables.h"
+#include "common/config/config.h"
 #include "common/kv/import.h"
 
 #define POSITIVE .min = 1, .max = INT64_MAX
@@ -81,6 +82,14 @@ static const struct option_row rows[OPTION_END] = {
                              .help = "the --wal-dir of the etcd member to read"},
     [OPTION_SHRINK_CLUSTER] = {"--shrink-cluster", "",
                                .help = "allow fewer members than the etcd cluster has"},
+    [OPTION_BACKUP_DIR] = {"--backup-dir", "DIR", "write to a new file in DIR, named automatically",
+                           .excludes = OPTION(LOCAL)},
+    [OPTION_BACKUP_KEEP] = {"--backup-keep", "N", "then delete all but the newest N backups",
+                            .min = 1, .max = MS_CONFIG_BACKUP_KEEP_MAX},
+    [OPTION_BACKUP_KEY_FILE] = {"--backup-key-file", "FILE",
+                                .help = "key that the backup is encrypted with"},
+    [OPTION_UNCHECKED] = {"--unchecked", "",
+                          .help = "accept an export that was edited or cut short"},
     [OPTION_LEARNER] = {"--learner", "", .help = NULL},
     [OPTION_ENDPOINTS] = {"--endpoints", "URLS",
                           "comma-separated node URLs (default: the local node)", 'e',

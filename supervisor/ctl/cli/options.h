@@ -53,6 +53,10 @@ enum option_id {
     OPTION_KEEP_REVISION,
     OPTION_ETCD_WAL_DIR,
     OPTION_SHRINK_CLUSTER,
+    OPTION_BACKUP_DIR,
+    OPTION_BACKUP_KEEP,
+    OPTION_BACKUP_KEY_FILE,
+    OPTION_UNCHECKED,
     OPTION_LEARNER,
     OPTION_ENDPOINTS,
     OPTION_CACERT,
@@ -70,10 +74,11 @@ enum option_id {
     OPTION_END,
 };
 
-/* A set of options is a bit mask in a uint64_t. */
-#define OPTION_BIT(id) (UINT64_C(1) << (id))
+/* A set of options, as a bit mask. */
+__extension__ typedef unsigned __int128 option_set;
+#define OPTION_BIT(id) ((option_set)1 << (id))
 #define OPTION(name)   OPTION_BIT(OPTION_##name)
-_Static_assert(OPTION_END <= 64, "option sets must fit in a uint64_t");
+_Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options for option_set");
 
 /* Options that have a meaning only for a connection to the client API. */
 #define OPTIONS_CONNECTION                                                            \
@@ -122,8 +127,8 @@ struct option_row {
     const char *variable;      /* Environment variable that supplies the value, or NULL. */
     const char *default_value; /* Default value, or NULL. */
     uint64_t min;
-    uint64_t max;      /* Largest allowed number, or 0 if the value is not numeric. */
-    uint64_t excludes; /* Set of options that cannot be combined with this option. */
+    uint64_t max;        /* Largest allowed number, or 0 if the value is not numeric. */
+    option_set excludes; /* Set of options that cannot be combined with this option. */
     enum option_credential credential;
     /*
      * If not NULL, this row applies only after the name of this command. It then takes precedence

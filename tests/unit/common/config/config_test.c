@@ -82,6 +82,20 @@ Test(config, options_that_restrict_access_are_validated)
     cr_assert_eq(load("--cors", "https://a.example,http://b.example:8080", NULL), MS_OK);
 }
 
+Test(config, backup_options_require_a_directory_and_have_defaults)
+{
+    assert_rejected(load("--backup-interval", "1h", NULL), "requires --backup-dir");
+    assert_rejected(load("--backup-keep", "24", NULL), "requires --backup-dir");
+    assert_rejected(load("--backup-key-file", "key", NULL), "requires --backup-dir");
+    assert_rejected(load("--backup-dir", "b", "--backup-keep", "0", NULL), "--backup-keep");
+    assert_rejected(load("--backup-dir", "b", "--backup-interval", "60", NULL), "units");
+    cr_assert_eq(load("--backup-dir", "b", NULL), MS_OK, "%s", err.text);
+    cr_assert_eq(config.backup_interval_ms, 3600 * 1000);
+    cr_assert_eq(config.backup_keep, 24);
+    cr_assert_eq(load("--backup-dir", "b", "--backup-interval", "2d", NULL), MS_OK, "%s", err.text);
+    cr_assert_eq(config.backup_interval_ms, 48 * 3600 * 1000);
+}
+
 Test(config, defaults_match_the_manual)
 {
     char cwd[1024];
