@@ -74,10 +74,22 @@ static void extend_if_busy(struct worker *worker, struct ms_instant now)
     }
 }
 
+/* Returns the CPU time of this process (RUSAGE_SELF) or its reaped children (RUSAGE_CHILDREN). */
+static uint64_t cpu_time_ns(int who)
+{
+    struct rusage usage = {0};
+
+    (void)getrusage(who, &usage); /* fails only for invalid arguments */
+    return (uint64_t)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000000 +
+           (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
+}
+
 void health_measure(const struct supervisor *s)
 {
     uint64_t bytes = process_resident_bytes(getpid());
     uint64_t fds = process_open_fds(getpid());
+    uint64_t cpu_ns = cpu_time_ns(RUSAGE_SELF) + cpu_time_ns(RUSAGE_CHILDREN);
+    const uint64_t tick_ns = 1000000000 / (uint64_t)sysconf(_SC_CLK_TCK);
     struct rlimit limit;
 
     for (size_t i = 0; i < s->workers.count; i++) {
@@ -86,6 +98,7 @@ void health_measure(const struct supervisor *s)
         if (worker->pid > 0) {
             const uint64_t count = process_open_fds(worker->pid);
 
+            cpu_ns += process_cpu_ticks(worker->pid) * tick_ns;
             bytes += process_resident_bytes(worker->pid);
             fds += count > 0 ? count
                              : ms_metrics_peek(s->metrics_page, worker->role->role,
@@ -93,6 +106,10 @@ void health_measure(const struct supervisor *s)
         }
     }
     ms_metrics_set(s->metrics, MS_METRIC_RESIDENT_BYTES, bytes);
+    /* A counter must not decrease, even if a worker's entry in /proc could not be read. */
+    if (cpu_ns > ms_metrics_get(s->metrics, MS_METRIC_CPU_TIME)) {
+        ms_metrics_set(s->metrics, MS_METRIC_CPU_TIME, cpu_ns);
+    }
     ms_metrics_set(s->metrics, MS_METRIC_OPEN_FDS, fds);
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         ms_metrics_set(s->metrics, MS_METRIC_MAX_FDS, limit.rlim_cur);

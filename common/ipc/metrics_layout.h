@@ -125,6 +125,8 @@ struct part {
     _Atomic uint64_t peer_updates;
     /* Number of blocked system calls by role and call. Only the supervisor's part uses it. */
     _Atomic uint64_t blocked_calls[MS_ROLE_COUNT][MS_SYSCALL_OTHER + 1];
+    /* The abbreviated Git hash of the build, or 0. Only the supervisor's part uses it. */
+    _Atomic uint64_t commit;
 };
 
 #define PART_BYTES ((size_t)1 << 20)

@@ -128,6 +128,21 @@ static void render_values(struct text *text, const struct ms_metrics_page *page)
     }
 }
 
+static void render_build_info(struct text *text, const struct ms_metrics_page *page)
+{
+    static const struct metric_row row = {
+        .exposition = "metastore_build_info",
+        .help = "Always 1. The labels are the release and the Git commit of this node."};
+    const uint64_t hash = load(&page->roles[MS_ROLE_SUPERVISOR].part.commit);
+    char commit[17] = "unknown";
+
+    if (hash != 0) {
+        (void)snprintf(commit, sizeof(commit), "%012" PRIx64, hash);
+    }
+    add_help_and_type(text, &row, "gauge");
+    text_add(text, "%s{version=\"%s\",commit=\"%s\"} 1\n", row.exposition, MS_VERSION, commit);
+}
+
 static void render_members(struct text *text, const struct ms_metrics_page *page,
                            enum member_column column)
 {
@@ -397,6 +412,7 @@ size_t ms_metrics_render(const struct ms_metrics_page *page, char *dst, size_t d
 {
     struct text text = {.dst = dst, .dst_bytes = dst_bytes};
 
+    render_build_info(&text, page);
     render_values(&text, page);
     render_members(&text, page, MEMBER_LAG);
     render_members(&text, page, MEMBER_CONNECTED);

@@ -1,8 +1,10 @@
 """Tests of the metrics that etcd's alerts and dashboard use."""
 import os
 import re
+import shutil
 import signal
 import socket
+import tempfile
 
 from fixture import ApiCase, b64, until
 
@@ -85,6 +87,20 @@ class Metrics(ApiCase):
         self.assertEqual(self.sum("grpc_server_handling_seconds_count", **PUT), 21)
         self.assertEqual(self.sum("etcd_server_proposals_failed_total"), 0)
         self.assertEqual(self.sum("etcd_server_proposals_pending"), 0)
+
+    def test_build_disk_space_and_cpu_time(self):
+        log_dir = self.enterContext(tempfile.TemporaryDirectory(dir="/dev/shm"))
+        self.node, = self.start_cluster(1, f"--wal-dir={log_dir}")
+        (build, _), = self.series("metastore_build_info")
+        self.assertIn(f"{build['version']} (commit {build['commit']},", self.ctl("--version"))
+        for name, path in (("data", self.dir), ("log", log_dir)):
+            size = self.sum("metastore_disk_size_bytes", dir=name)
+            self.assertEqual(size, shutil.disk_usage(path).total)
+            self.assertTrue(0 < self.sum("metastore_disk_free_bytes", dir=name) < size)
+        until(lambda: self.sum("process_cpu_seconds_total") > 0)
+        before = self.sum("process_cpu_seconds_total")
+        self.restart("storaged")
+        until(lambda: self.sum("process_cpu_seconds_total") > before)
 
     def test_each_peer_has_its_own_series(self):
         self.node, other = self.start_cluster(2, "--election-timeout=500")

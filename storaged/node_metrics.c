@@ -1,0 +1,79 @@
+/*
+ * Publishes the gauges that describe the store, the Raft log and their file systems.
+ */
+#include <sys/statvfs.h>
+
+#include "common/auth/state.h"
+#include "storaged/apply/lease_table.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/node_private.h"
+#include "storaged/rocks/setup.h"
+
+void node_metrics_publish_store(struct store_node *node)
+{
+    const struct ms_store_meta *meta = applier_meta(node->applier);
+    struct ms_metrics *metrics = node->options.metrics;
+    struct engine_stats stats;
+
+    engine_stats(node->parts.engine, &stats);
+    if (metrics == NULL) {
+        return;
+    }
+    /* The supervisor expects this gauge to be at least as recent as the applied index. */
+    ms_metrics_set(metrics, MS_METRIC_AUTH_ENABLED, apply_auth(node->parts.apply)->is_enabled);
+    ms_metrics_set(metrics, MS_METRIC_STORE_APPLIED, meta->applied);
+    ms_metrics_set(metrics, MS_METRIC_STORE_REVISION, meta->revision);
+    ms_metrics_set(metrics, MS_METRIC_STORE_COMPACTED, meta->compact_revision);
+    ms_metrics_set(metrics, MS_METRIC_STORE_KEYS, meta->keys);
+    ms_metrics_set(metrics, MS_METRIC_LEASES, lease_table_count(apply_leases(node->parts.apply)));
+    ms_metrics_set(metrics, MS_METRIC_STORE_BYTES, stats.used_bytes);
+    ms_metrics_set(metrics, MS_METRIC_STORE_LIMIT_BYTES, stats.limit_bytes);
+    ms_metrics_set(metrics, MS_METRIC_RING_RESULT, api_links_backlog_bytes(&node->api));
+}
+
+void node_metrics_publish_log(struct store_node *node)
+{
+    struct log_state state;
+
+    if (node->options.metrics == NULL) {
+        return;
+    }
+    log_store_state(node->parts.store, &state);
+    ms_metrics_set(node->options.metrics, MS_METRIC_LOG_FIRST_INDEX, state.first_index);
+    ms_metrics_set(node->options.metrics, MS_METRIC_LOG_LAST_INDEX, state.last_index);
+    ms_metrics_set(node->options.metrics, MS_METRIC_SNAPSHOT_INDEX, state.snapshot_index);
+}
+
+/* Publishes the space of the file system that holds `path`. On an error, keeps the old values. */
+static void publish_space(struct ms_metrics *metrics, const char *path, enum ms_metric free_metric,
+                          enum ms_metric size_metric)
+{
+    struct statvfs fs;
+
+    if (statvfs(path, &fs) == 0) {
+        ms_metrics_set(metrics, free_metric, (uint64_t)fs.f_bavail * fs.f_frsize);
+        ms_metrics_set(metrics, size_metric, (uint64_t)fs.f_blocks * fs.f_frsize);
+    }
+}
+
+void node_metrics_publish_periodic(struct store_node *node)
+{
+    const struct ms_config *config = node->options.config;
+    const char *log_dir =
+        config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
+    struct ms_metrics *metrics = node->options.metrics;
+    struct ms_err err = {.status = MS_OK};
+    char path[MS_CONFIG_PATH_BYTES];
+
+    if (metrics == NULL) {
+        return;
+    }
+    if (config->storage == MS_STORAGE_ROCKSDB) {
+        rocks_setup_update_metrics(node->parts.engine, &node->rocks_published, metrics);
+    }
+    publish_space(metrics, config->node_dir, MS_METRIC_DATA_FREE_BYTES, MS_METRIC_DATA_SIZE_BYTES);
+    /* With --wal-dir, the log directory is a symbolic link to another file system. */
+    if (node_dirs_path(config, log_dir, path, &err) == MS_OK) {
+        publish_space(metrics, path, MS_METRIC_LOG_FREE_BYTES, MS_METRIC_LOG_SIZE_BYTES);
+    }
+}
