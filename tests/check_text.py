@@ -97,14 +97,27 @@ def heading_anchors(text):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
+def check_link_target(offset, target, anchor):
+    if not os.path.exists(target):
+        yield offset, f"broken link: {target} does not exist"
+    elif anchor and target.endswith(".md") and anchor not in heading_anchors(read_text(target)):
+        yield offset, f"broken link: {target} has no heading #{anchor}"
+
+
 def check_links(path, text):
     prose = re.sub(r"`[^`]*`", blank, CODE_BLOCK.sub(blank, text))
     for link in re.finditer(r"\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)", prose):
         target = os.path.normpath(os.path.join(os.path.dirname(path), link[1])) if link[1] else path
-        if not os.path.exists(target):
-            yield link.start(), f"broken link: {target} does not exist"
-        elif link[2] and target.endswith(".md") and link[2] not in heading_anchors(read_text(target)):
-            yield link.start(), f"broken link: {target} has no heading #{link[2]}"
+        yield from check_link_target(link.start(), target, link[2])
+
+
+def check_runbook_links(text):
+    """Checks that every alert rule links to a section of a guide."""
+    for rule in re.finditer(r"- alert: (\w+)\n(?:(?!.*- alert:).*\n)*", text):
+        if link := re.search(r"runbook_url: (\S+)#(\S+)", rule[0]):
+            yield from check_link_target(rule.start(), link[1], link[2])
+        else:
+            yield rule.start(), f"the alert {rule[1]} has no runbook_url with a section"
 
 
 def path_suffixes(paths):
@@ -136,6 +149,8 @@ def main():
             violations += check_function_comments(text)
         if path.endswith(".md"):
             violations += check_links(path, text)
+        if path.endswith("/alerts.yaml"):
+            violations += check_runbook_links(text)
         if path.endswith((".md", ".c", ".h", ".def")):
             violations += check_paths(path, text, known_files)
         for offset, message in sorted(violations):

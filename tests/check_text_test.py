@@ -78,6 +78,13 @@ class CheckText(unittest.TestCase):
         self.assertEqual(self.locations({"README.md": "# How to `build`\n", "apid/README.md": links}),
                          ["apid/README.md:3", "apid/README.md:4"])
 
+    def test_every_alert_links_to_a_section(self):
+        rules = ("- alert: Linked\n  runbook_url: README.md#help\n"
+                 "- alert: Unlinked\n  expr: up\n"
+                 "- alert: Broken\n  runbook_url: README.md#other\n")
+        self.assertEqual(self.locations({"README.md": "# Help\n", "deploy/alerts.yaml": rules}),
+                         ["deploy/alerts.yaml:3", "deploy/alerts.yaml:5"])
+
     def test_quoted_paths_must_exist(self):
         readme = "`apid/http/a.c` `http/a.c` `apid/http/` `*_test.c`\n`raftd/a.c`\n`apid/rest/`\n"
         self.assertEqual(self.locations({"README.md": readme, "apid/http/a.c": "/* See a.c and b.h. */"}),
