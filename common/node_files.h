@@ -13,5 +13,6 @@
 #define MS_NODE_FILE_CHECKPOINT "memory-checkpoint"
 #define MS_NODE_FILE_QUARANTINE "quarantine"
 #define MS_NODE_FILE_COPIED     "state-copied"
+#define MS_NODE_FILE_EVENTS     "events" /* the event history; not part of the state */
 
 #endif

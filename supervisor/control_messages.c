@@ -198,6 +198,18 @@ static void on_store_fd(struct worker *worker, const void *payload, int fd)
     worker->stored_fds[stored.kind] = fd;
 }
 
+static void on_event(struct supervisor *s, struct worker *worker, const void *payload)
+{
+    struct ms_node_event event;
+
+    memcpy(&event, payload, sizeof(event));
+    if (!event_history_permits(worker->role->role, &event)) {
+        on_protocol_error(worker, "EVENT is invalid, or has a kind that belongs to another role");
+        return;
+    }
+    event_recorder_add(s->events, &event);
+}
+
 static void on_message(struct supervisor *s, struct worker *worker,
                        const struct ms_control_message *message)
 {
@@ -247,9 +259,13 @@ static void on_message(struct supervisor *s, struct worker *worker,
     case MS_CONTROL_STORE_FD:
         on_store_fd(worker, message->payload, message->fds[0]);
         break;
+    case MS_CONTROL_EVENT:
+        on_event(s, worker, message->payload);
+        break;
     case MS_CONTROL_WELCOME:
     case MS_CONTROL_STATUS_PAGE:
     case MS_CONTROL_METRICS_PAGE:
+    case MS_CONTROL_EVENT_PAGE:
     case MS_CONTROL_LISTENER:
     case MS_CONTROL_LINK:
     case MS_CONTROL_GO:

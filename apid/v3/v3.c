@@ -65,6 +65,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_ROLE_GRANT_PERMISSION] = v3_auth_role_grant_permission,
     [V3_CALL_ROLE_REVOKE_PERMISSION] = v3_auth_role_revoke_permission,
     [V3_CALL_IMPORT] = v3_import,
+    [V3_CALL_EVENTS] = v3_admin_events,
     [V3_CALL_HEALTH_CHECK] = v3_health_check,
     [V3_CALL_HEALTH_WATCH] = v3_health_watch,
     [V3_CALL_REFLECT] = v3_reflection_info,

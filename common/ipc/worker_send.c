@@ -1,6 +1,7 @@
 /*
  * The messages that a worker sends to the supervisor over the control channel.
  */
+#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -47,6 +48,22 @@ void ms_worker_send_or_exit(struct ms_worker *worker, enum ms_control_type type,
                             const void *payload)
 {
     ms_worker_send_fd_or_exit(worker, type, payload, NULL);
+}
+
+void ms_worker_send_event(void *ctx, const struct ms_node_event *event)
+{
+    struct pollfd channel = {.fd = ms_worker_fd(ctx), .events = POLLOUT};
+    struct ms_err err;
+
+    /*
+     * A worker exits if the channel is too full for one of its other messages, so events must not
+     * fill it. The kernel reports POLLOUT only while three quarters of the buffer are free.
+     */
+    if (poll(&channel, 1, 0) != 1 ||
+        ms_control_send(channel.fd, MS_CONTROL_EVENT, event, NULL, &err) != MS_OK) {
+        ms_log(MS_LOG_WARN, "cannot record an event, because the supervisor is not responding",
+               MS_F_STR("event", event->message));
+    }
 }
 
 void ms_worker_drained(struct ms_worker *worker)

@@ -46,6 +46,7 @@ static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_RESIGN] = {MS_NEED_ANY_USER},
     [V3_CALL_MEMBER_LIST] = {MS_NEED_ANY_USER},
     [V3_CALL_ALARM] = {MS_NEED_ANY_USER},
+    [V3_CALL_EVENTS] = {MS_NEED_ANY_USER},
     [V3_CALL_STATUS] = {MS_NEED_ANY_USER},
 
     [V3_CALL_AUTH_STATUS] = {MS_NEED_ANY_USER, .is_linearizable = true},

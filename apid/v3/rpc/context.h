@@ -17,6 +17,7 @@
 #include "common/queue.h"
 
 struct http_server;
+struct ms_event_page;
 struct rpc_frame;
 struct ticket_table;
 
@@ -34,7 +35,8 @@ struct v3 {
     struct audit *audit; /* NULL without --audit-log. */
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
-    uint64_t timeout_ms; /* Request timeout. */
+    const struct ms_event_page *event_page; /* NULL without a supervisor. */
+    uint64_t timeout_ms;                    /* Request timeout. */
     uint64_t election_timeout_ms;
     size_t request_max; /* Maximum size of a request in its protobuf encoding. */
     size_t txn_ops_max; /* --max-txn-ops */

@@ -49,6 +49,9 @@ rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_statu
     v3_auth_role_list, v3_auth_role_delete, v3_auth_role_grant_permission,
     v3_auth_role_revoke_permission;
 
+/* Handler of the Events call (events.c). */
+rpc_handler v3_admin_events;
+
 /* Handler of the Import call (import.c). */
 rpc_handler v3_import;
 
