@@ -126,7 +126,7 @@ static void lower_to_mount(char *line, bool is_v2, const char *group, uint64_t *
         (void)next_field(&line, " ");
     }
     root = next_field(&line, " ");
-    root_bytes = strcmp(root, "/") == 0 ? 0 : strlen(root);
+    root_bytes = strlen(root) > strlen("/") ? strlen(root) : 0;
     /*
      * If the process's group is outside the mounted subtree, only the limit at the mount point can
      * be read.

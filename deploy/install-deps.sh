@@ -2,15 +2,42 @@
 # Installs missing Debian packages without prompting.
 # Usage: install-deps.sh [--print] [SET | PACKAGE]...
 #
-# A SET names the packages for one task: build (the default), test, image, dist, bench, fuzz or lint.
+# A SET names the packages for one task: build (the default), test, bench, fuzz or lint.
 # --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
-# RocksDB.
+# RocksDB. H2O=static adds the tools that deploy/fetch-libh2o.sh needs.
+#
+# On a distribution other than Debian, the script installs nothing. It fails if the build lacks a
+# library.
 set -eu
 
-build="gcc make pkg-config libc6-dev libuv1-dev libh2o-evloop-dev libh2o-dev-common libnghttp2-dev
-liblmdb-dev libsodium-dev libjansson-dev libxxhash-dev libzstd-dev zlib1g-dev libinih-dev
-libyaml-dev libsystemd-dev libseccomp-dev libssl-dev libcrypt-dev procps"
-[ "${ROCKSDB:-1}" = 0 ] || build="$build librocksdb-dev"
+fail() {
+    echo "install-deps: $*" >&2
+    exit 1
+}
+
+# Each entry is a Debian package and the name by which pkg-config knows the library.
+libraries="libuv1-dev:libuv libnghttp2-dev:libnghttp2 liblmdb-dev:lmdb libsodium-dev:libsodium
+libjansson-dev:jansson libxxhash-dev:libxxhash libzstd-dev:libzstd zlib1g-dev:zlib libinih-dev:inih
+libyaml-dev:yaml-0.1 libsystemd-dev:libsystemd libseccomp-dev:libseccomp libssl-dev:openssl
+libcrypt-dev:libcrypt"
+[ "${ROCKSDB:-1}" = 0 ] || libraries="$libraries librocksdb-dev:rocksdb"
+
+os_release() {
+    # shellcheck disable=SC1091 # the file belongs to the system
+    (if [ -r /etc/os-release ]; then . /etc/os-release; fi && eval "echo \"\${$1:-}\"")
+}
+
+# Debian 12 is the last release that has libh2o.
+build="gcc make pkg-config libc6-dev procps"
+if [ "$(os_release ID)" != debian ] || [ "$(os_release VERSION_ID)" = 12 ]; then
+    libraries="$libraries libh2o-evloop-dev:libh2o-evloop"
+else
+    H2O=static
+fi
+[ "${H2O:-}" != static ] || build="$build dpkg-dev debian-archive-keyring"
+for library in $libraries; do
+    build="$build ${library%:*}"
+done
 
 print=false
 if [ "${1:-}" = --print ]; then
@@ -23,10 +50,8 @@ for argument in "${@:-build}"; do
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
 libcurl4-openssl-dev python3-etcd3gw" ;;
-    image) packages="$build python3 binutils ca-certificates" ;;
-    dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;
     bench) packages="$build python3 wrk nghttp2-client" ;;
-    fuzz) packages="$build clang libclang-rt-14-dev libcriterion-dev" ;;
+    fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;
     *) packages=$argument ;;
     esac
@@ -36,8 +61,10 @@ done
 missing=""
 for package in $required; do
     # Compares the full status, because dpkg also lists removed packages that left configuration files.
-    status=$(dpkg-query -W -f='${Status}' "$package" 2>/dev/null || true)
-    [ "$status" = "install ok installed" ] || missing="$missing $package"
+    case $(dpkg-query -W -f='${Status}\n' "$package" 2>/dev/null || true) in
+    *" ok installed"*) ;;
+    *) missing="$missing $package" ;;
+    esac
 done
 
 if $print; then
@@ -46,16 +73,58 @@ if $print; then
 fi
 [ -n "$missing" ] || exit 0
 
+# Prints one line for each tool or library that the build needs and cannot find.
+list_missing_for_build() {
+    for tool in "${CC:-cc}" make pkg-config; do
+        command -v "${tool%% *}" >/dev/null || echo "  $tool"
+    done
+    for library in $libraries; do
+        pkg-config --exists "${library#*:}" 2>/dev/null ||
+            printf '  %-14s (Debian package %s)\n' "${library#*:}" "${library%:*}"
+    done
+}
+
+case $(os_release ID):$(os_release VERSION_ID) in
+debian:1[2-9] | debian:) ;; # Debian testing has no version number.
+*)
+    system=$(os_release PRETTY_NAME)
+    needed=$(list_missing_for_build)
+    [ -z "$needed" ] || fail "cannot install the build dependencies on ${system:-this system}, because \
+only Debian 12 and 13 are supported.
+Install these tools and libraries, with their development files, and run make again:
+$needed
+libh2o must be version 2.2. To build without RocksDB, add ROCKSDB=0 to the make command.
+Alternatively, use the release tarball, which needs nothing but glibc. See deploy/docs/installation.md."
+    for package in $missing; do
+        case " $build " in
+        *" $package "*) ;;
+        *) echo "install-deps: make sure that the equivalent of Debian's $package is installed" >&2 ;;
+        esac
+    done
+    exit 0
+    ;;
+esac
+
 echo "installing missing packages:$missing" >&2
 sudo=""
 if [ "$(id -u)" -ne 0 ]; then
-    command -v sudo >/dev/null || {
-        echo "install-deps: not running as root, and sudo is not available; install these packages manually:$missing" >&2
-        exit 1
-    }
+    command -v sudo >/dev/null ||
+        fail "not running as root, and sudo is not available; install these packages manually:$missing"
     sudo="sudo"
 fi
-# Without up-to-date package lists, apt-get can fail with "unable to locate package".
-$sudo env DEBIAN_FRONTEND=noninteractive apt-get -qq update
+
+# sudo removes the proxy variables from the environment, so they are passed explicitly. A new machine
+# often runs its automatic updates, which hold the lock of dpkg.
+apt_get() {
+    $sudo env DEBIAN_FRONTEND=noninteractive ${http_proxy:+"http_proxy=$http_proxy"} \
+        ${https_proxy:+"https_proxy=$https_proxy"} ${no_proxy:+"no_proxy=$no_proxy"} \
+        apt-get -qq -o DPkg::Lock::Timeout=300 "$@" >/dev/null
+}
+
+# Without up-to-date package lists, apt-get can fail with "unable to locate package". One broken
+# source does not prevent the installation from the others.
+apt_get update || echo "install-deps: cannot update all package lists; trying the existing lists" >&2
 # shellcheck disable=SC2086 # the list is meant to be split
-$sudo env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $missing >/dev/null
+apt_get install -y --no-install-recommends $missing ||
+    fail "cannot install the missing packages; apt-get printed the reason above. Check that" \
+        "\"apt-get update\" reaches a Debian mirror and accepts its signature, then run make again."

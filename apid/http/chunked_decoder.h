@@ -5,8 +5,12 @@
  * read that size differently, which would allow request smuggling.
  *
  * This module replaces libh2o's decoder by defining a function with the same name,
- * phr_decode_chunked(). The dynamic linker prefers the executable's definition. The layout of
- * struct phr_chunked_decoder must match libh2o's. Nothing else here depends on libh2o.
+ * phr_decode_chunked(). With a shared libh2o, the dynamic linker prefers the executable's
+ * definition. In a static libh2o, the Makefile renames the original. deploy/check-libh2o.sh fails
+ * the build if the replacement is not in effect.
+ *
+ * The layout of struct phr_chunked_decoder must match libh2o's. Nothing else here depends on
+ * libh2o.
  */
 #ifndef METASTORE_APID_HTTP_CHUNKED_DECODER_H
 #define METASTORE_APID_HTTP_CHUNKED_DECODER_H
