@@ -1,6 +1,8 @@
 #include "common/clock.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <time.h>
 
 #define NS_PER_S  UINT64_C(1000000000)
@@ -62,4 +64,24 @@ struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms)
         return (struct ms_instant){UINT64_MAX};
     }
     return (struct ms_instant){at.ns + delay_ms * NS_PER_MS};
+}
+
+void ms_clock_format_duration(uint64_t ms, char dst[static MS_CLOCK_DURATION_BYTES])
+{
+    const size_t dst_bytes = MS_CLOCK_DURATION_BYTES;
+    const uint64_t seconds = ms / 1000;
+
+    if (ms < 1000) {
+        (void)snprintf(dst, dst_bytes, "%" PRIu64 "ms", ms);
+    } else if (seconds < 60) {
+        (void)snprintf(dst, dst_bytes, "%" PRIu64 ".%" PRIu64 "s", seconds, ms % 1000 / 100);
+    } else if (seconds < 3600) {
+        (void)snprintf(dst, dst_bytes, "%" PRIu64 "m%02" PRIu64 "s", seconds / 60, seconds % 60);
+    } else if (seconds < 86400) {
+        (void)snprintf(dst, dst_bytes, "%" PRIu64 "h%02" PRIu64 "m", seconds / 3600,
+                       seconds % 3600 / 60);
+    } else {
+        (void)snprintf(dst, dst_bytes, "%" PRIu64 "d%02" PRIu64 "h", seconds / 86400,
+                       seconds % 86400 / 3600);
+    }
 }

@@ -35,4 +35,9 @@ uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later)
 /* Returns the instant delay_ms after `at`. The result saturates on overflow. */
 struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms);
 
+#define MS_CLOCK_DURATION_BYTES 32
+
+/* Formats a duration compactly, such as "950ms", "12.3s" or "2h05m". */
+void ms_clock_format_duration(uint64_t ms, char dst[static MS_CLOCK_DURATION_BYTES]);
+
 #endif

@@ -10,6 +10,7 @@ void status_writer_init(struct status_writer *status_writer, struct ms_status_pa
     memset(status_writer, 0, sizeof(*status_writer));
     status_writer->page = page;
     status_writer->metrics = metrics;
+    ms_status_page_expire_health(page);
 }
 
 void status_writer_set_members(struct status_writer *status_writer,
@@ -35,6 +36,12 @@ void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id
             status_writer->members_changed = true;
         }
     }
+}
+
+struct ms_raft_status *status_writer_edit_members(struct status_writer *status_writer)
+{
+    status_writer->members_changed = true;
+    return &status_writer->status;
 }
 
 static enum ms_raft_role role_of(enum raft_state state)

@@ -50,7 +50,10 @@ struct status_writer_inputs {
     struct ms_instant lease_end; /* Expiry time of the leader lease, or 0 if there is none. */
 };
 
-/* Initializes the writer. page and metrics are borrowed. */
+/*
+ * Initializes the writer, and marks the members' health that a previous raftd published as out of
+ * date. page and metrics are borrowed.
+ */
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                         struct ms_metrics *metrics);
 
@@ -65,6 +68,9 @@ void status_writer_set_members(struct status_writer *status_writer,
 void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id,
                                  const char urls[static MS_CLIENT_URLS_BYTES],
                                  const char name[static MS_MEMBER_NAME_BYTES]);
+
+/* Returns the status, in which the caller may change the members and health_expires_ns. */
+struct ms_raft_status *status_writer_edit_members(struct status_writer *status_writer);
 
 /* Writes the status page and the metrics if any value changed since the last call. */
 void status_writer_update(struct status_writer *status_writer,

@@ -28,6 +28,11 @@ void node_metrics_publish_store(struct store_node *node)
     ms_metrics_set(metrics, MS_METRIC_LEASES, lease_table_count(apply_leases(node->parts.apply)));
     ms_metrics_set(metrics, MS_METRIC_STORE_BYTES, stats.used_bytes);
     ms_metrics_set(metrics, MS_METRIC_STORE_LIMIT_BYTES, stats.limit_bytes);
+    ms_metrics_set(metrics, MS_METRIC_STORE_FULL, node->api.memory_full);
+    ms_metrics_set(metrics, MS_METRIC_ALARM_NO_SPACE,
+                   (node->api.alarms & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0);
+    ms_metrics_set(metrics, MS_METRIC_ALARM_CORRUPT,
+                   (node->api.alarms & MS_ALARM_BIT(MS_ALARM_CORRUPT)) != 0);
     ms_metrics_set(metrics, MS_METRIC_RING_RESULT, api_links_backlog_bytes(&node->api));
 }
 

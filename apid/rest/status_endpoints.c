@@ -55,12 +55,25 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     return state;
 }
 
+/* apid sets these gauges itself, so that they are correct even if raftd is down or suspended. */
+static void sample_cluster_health(const struct rest *rest, struct ms_instant now)
+{
+    struct ms_cluster_health health;
+    struct ms_node_status node;
+
+    store_get_node_status(rest->store, now, &node);
+    ms_cluster_health_assess(&node, &health);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_VOTERS, health.voters);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_VOTERS_HEALTHY, health.voters_healthy);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_UNREACHABLE, health.members_unreachable);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_TOLERANCE, health.failure_tolerance);
+}
+
 static struct response metrics_response(const struct rest *rest, struct http_exchange *exchange)
 {
-    const struct ms_metrics_page *page = ms_metrics_page_of(rest->metrics);
     size_t capacity_bytes = METRICS_BYTES;
     char *text = http_alloc(exchange, capacity_bytes);
-    size_t len_bytes = ms_metrics_render(page, text, capacity_bytes);
+    size_t len_bytes = ms_metrics_render(rest->metrics, text, capacity_bytes);
 
     if (len_bytes >= capacity_bytes) {
         /*
@@ -69,7 +82,7 @@ static struct response metrics_response(const struct rest *rest, struct http_exc
          */
         capacity_bytes = len_bytes + METRICS_BYTES;
         text = http_alloc(exchange, capacity_bytes);
-        len_bytes = ms_metrics_render(page, text, capacity_bytes);
+        len_bytes = ms_metrics_render(rest->metrics, text, capacity_bytes);
         len_bytes = len_bytes < capacity_bytes ? len_bytes : capacity_bytes - 1;
     }
     return (struct response){.status = 200,
@@ -125,6 +138,7 @@ struct response status_endpoints_response(const struct rest *rest, struct http_e
         state = collect_health(rest, now);
         return probe_response(&state, exchange, request);
     case API_METRICS:
+        sample_cluster_health(rest, now);
         return metrics_response(rest, exchange);
     case API_VERSION:
         return version_response(rest->storage);

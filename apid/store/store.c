@@ -165,6 +165,20 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
     }
 }
 
+void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out)
+{
+    const struct store_options *options = &store->options;
+
+    /* If raftd was interrupted while it wrote the page, the last copy is used until it expires. */
+    (void)ms_status_page_read(options->status_page, true, &store->last_status);
+    out->id = options->member_id;
+    out->storage = options->storage;
+    out->now = now;
+    out->is_raftd_down = !ms_link_is_open(&store->raftd.link);
+    out->raft = store->last_status;
+    ms_node_status_read_metrics(out, ms_metrics_page_of(options->metrics));
+}
+
 enum ms_outage store_outage(const struct store *store)
 {
     return store->halt != MS_OUTAGE_NONE ? store->halt : store->detected;

@@ -30,6 +30,7 @@
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/heap.h"
+#include "common/ipc/cluster_health.h"
 #include "common/ipc/link.h"
 #include "common/ipc/metrics.h"
 #include "common/ipc/status_page.h"
@@ -380,6 +381,7 @@ struct store_options {
     struct store_loop loop;
     /* client id of this process, which is part of the id of every command that it proposes */
     uint64_t client_id;
+    node_id member_id;
     uint64_t election_timeout_ms;
     uint64_t index_timeout_ms; /* timeout for a ReadIndex request to raftd */
     /* limit on the result size of one read; see struct ms_read_scheduler */
@@ -453,6 +455,9 @@ struct store_health {
 
 /* Fills in *out with the current health. Does not block. */
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out);
+
+/* Fills in *out with what the workers of this node have published. Does not block. */
+void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out);
 
 /* Interval at which the event loop must call store_check_outage(). */
 #define STORE_OUTAGE_CHECK_MS 100

@@ -106,18 +106,29 @@ static uint64_t sum_values(const struct ms_metrics_page *page, enum ms_role role
     return sum;
 }
 
-static void render_values(struct text *text, const struct ms_metrics_page *page)
+static uint64_t value_of(const struct ms_metrics *own, size_t metric)
+{
+    const struct metric_row *row = &metric_rows[metric];
+
+    if (row->type == MS_METRIC_SAMPLED) {
+        return ms_metrics_get(own, (enum ms_metric)metric);
+    }
+    return row->type == MS_METRIC_INFO ? 1 : sum_values(ms_metrics_page_of(own), row->role, metric);
+}
+
+static void render_values(struct text *text, const struct ms_metrics *own)
 {
     for (size_t i = 0; i < MS_METRIC_COUNT; i++) {
         const struct metric_row *row = &metric_rows[i];
         const char *open = row->labels[0] != '\0' ? "{" : "";
         const char *close = row->labels[0] != '\0' ? "}" : "";
-        const uint64_t value = row->type == MS_METRIC_INFO ? 1 : sum_values(page, row->role, i);
+        const uint64_t value = value_of(own, i);
 
         if (starts_name(metric_rows, i)) {
-            add_help_and_type(
-                text, row,
-                row->type == MS_METRIC_GAUGE || row->type == MS_METRIC_INFO ? "gauge" : "counter");
+            add_help_and_type(text, row,
+                              row->type == MS_METRIC_COUNTER || row->type == MS_METRIC_DURATION
+                                  ? "counter"
+                                  : "gauge");
         }
         text_add(text, "%s%s%s%s ", row->exposition, open, row->labels, close);
         if (row->type == MS_METRIC_DURATION) {
@@ -408,12 +419,13 @@ static void render_rpcs(struct text *text, const struct ms_metrics_page *page)
     }
 }
 
-size_t ms_metrics_render(const struct ms_metrics_page *page, char *dst, size_t dst_bytes)
+size_t ms_metrics_render(const struct ms_metrics *own, char *dst, size_t dst_bytes)
 {
+    const struct ms_metrics_page *page = ms_metrics_page_of(own);
     struct text text = {.dst = dst, .dst_bytes = dst_bytes};
 
     render_build_info(&text, page);
-    render_values(&text, page);
+    render_values(&text, own);
     render_members(&text, page, MEMBER_LAG);
     render_members(&text, page, MEMBER_CONNECTED);
     render_requests(&text, page);

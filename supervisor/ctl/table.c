@@ -4,6 +4,7 @@
 
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
+#include "supervisor/ctl/cluster.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
@@ -22,6 +23,11 @@
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                         \
      .run = ctl_admin},
+#define CLUSTER_COMMAND(name, subcommand, min, max, usage, help, function)                        \
+    {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(LEARNER)}, \
+     help,                                                                                        \
+     .run = ctl_admin,                                                                            \
+     .run_data = ctl_cluster},
 
 const struct ctl_command ctl_commands[] = {
     {{"get", NULL, 1, 1, "get KEY", .options = READ_OPTIONS},

@@ -66,6 +66,8 @@ static bool learner_serves(const struct rpc *rpc)
      * A learner must serve logins, because a client must log in before it can make the other calls.
      */
     case V3_CALL_AUTHENTICATE:
+    case V3_CALL_CLUSTER_STATUS:
+    case V3_CALL_CHANGE_MEMBER:
     case V3_CALL_STATUS:
     case V3_CALL_SNAPSHOT:
     case V3_CALL_HEALTH_CHECK:

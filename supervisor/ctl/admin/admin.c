@@ -3,10 +3,12 @@
  * admin socket.
  */
 #include <errno.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -31,7 +33,7 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
     char *const *args = arguments->positional;
     size_t used = 0;
 
-    if (arguments_has(arguments, OPTION_JSON)) {
+    if (arguments_want_json(arguments)) {
         used = (size_t)snprintf(line, line_bytes, "--json");
     }
     for (size_t i = 0; i < arguments->positional_count; i++) {
@@ -57,6 +59,15 @@ static int make_line(const struct arguments *arguments, char *line, size_t line_
     line[used++] = '\n';
     line[used] = '\0';
     return MS_OK;
+}
+
+int ctl_admin_line(const struct arguments *arguments, char line[static ADMIN_LINE_BYTES_MAX],
+                   struct ms_err *err)
+{
+    return make_line(arguments, line, ADMIN_LINE_BYTES_MAX) == MS_OK
+               ? MS_OK
+               : ms_err_set(err, MS_EUSAGE, 0,
+                            "arguments must not be empty, contain whitespace, or be too long");
 }
 
 /*
@@ -109,14 +120,19 @@ static pid_t node_pid(int fd)
  * Sends a command line to the node and prints the response. Sets *node to the supervisor's pid, or
  * to 0 if that pid is unknown.
  */
-static int send_command(const char *socket_path, const char *line, pid_t *node, struct ms_err *err)
+static int send_command(const struct arguments *arguments, const char *line, pid_t *node,
+                        struct ms_err *err)
 {
+    const uint64_t timeout_s = arguments_has(arguments, OPTION_TIMEOUT)
+                                   ? MIN(arguments->number[OPTION_TIMEOUT], INT_MAX)
+                                   : TIMEOUT_S;
+    char socket_path[LOCAL_SOCKET_BYTES];
     struct ms_err why;
     FILE *in = NULL;
     int fd = -1;
     int rc;
 
-    rc = ctl_connect(socket_path, TIMEOUT_S, &fd, err);
+    rc = ctl_connect(local_socket(arguments, socket_path), (int)timeout_s, &fd, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -146,16 +162,14 @@ static int send_command(const char *socket_path, const char *line, pid_t *node, 
 
 int ctl_admin(const struct arguments *arguments)
 {
-    char socket_path[LOCAL_SOCKET_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
     pid_t node = 0;
 
-    if (make_line(arguments, line, sizeof(line)) != MS_OK) {
-        return arguments_usage_error(
-            arguments, "arguments must not be empty, contain whitespace, or be too long");
+    if (ctl_admin_line(arguments, line, &err) != MS_OK) {
+        return arguments_usage_error(arguments, err.text);
     }
-    if (send_command(local_socket(arguments, socket_path), line, &node, &err) != MS_OK) {
+    if (send_command(arguments, line, &node, &err) != MS_OK) {
         return ctl_failure(&err);
     }
     /*
@@ -189,7 +203,6 @@ static int hash_new_password(const struct arguments *arguments, char hash[MS_PAS
 
 int ctl_reset_root(const struct arguments *arguments)
 {
-    char socket_path[LOCAL_SOCKET_BYTES];
     char hash[MS_PASSWORD_HASH_BYTES];
     char line[ADMIN_LINE_BYTES_MAX];
     struct ms_err err = {0};
@@ -202,7 +215,7 @@ int ctl_reset_root(const struct arguments *arguments)
     if (rc == MS_OK) {
         (void)snprintf(line, sizeof(line), "auth reset-root %s%s\n", hash,
                        arguments_has(arguments, OPTION_JSON) ? " --json" : "");
-        rc = send_command(local_socket(arguments, socket_path), line, &node, &err);
+        rc = send_command(arguments, line, &node, &err);
     }
     return rc == MS_OK ? MS_EXIT_OK : ctl_failure(&err);
 }

@@ -58,7 +58,7 @@ static const struct {
     {"", CODE_DATA_LOSS, MS_EINVAL},
 };
 
-#define QUOTE_BYTES_MAX 160
+#define QUOTE_BYTES_MAX 240
 
 /* Limit on the memory for the structs of one message. */
 #define ARENA_BYTES_MAX ((size_t)1 << 30)

@@ -51,6 +51,9 @@ struct fake_network {
     size_t message_count;
     struct fake_control controls[64];
     size_t control_count;
+    /* The latest health report to each node. `controls` omits these periodic messages. */
+    struct fake_control reports[FIXTURE_MEMBERS_MAX];
+    struct peers_activity activity[FIXTURE_MEMBERS_MAX]; /* Set by the test. */
     struct fake_transfer transfers[64];
     size_t transfer_count;
     peers_transfer last_transfer;
@@ -84,8 +87,13 @@ static inline int network_send_control(struct peers *peers, node_id to, enum pee
     if (!network->connected[to]) {
         return MS_EPEER;
     }
-    cr_assert(network->control_count < sizeof(network->controls) / sizeof(network->controls[0]));
-    network->control_count++;
+    if (kind == PEERS_CONTROL_HEALTH_REPORT) {
+        control = &network->reports[to];
+    } else {
+        cr_assert(network->control_count <
+                  sizeof(network->controls) / sizeof(network->controls[0]));
+        network->control_count++;
+    }
     *control = (struct fake_control){.to = to, .kind = kind, .len_bytes = len_bytes};
     if (len_bytes > 0) {
         memcpy(control->data, data, len_bytes);
@@ -105,6 +113,14 @@ static inline bool network_is_connected(const struct peers *peers, node_id peer)
     const struct fake_network *network = (const struct fake_network *)peers;
 
     return peer < FIXTURE_MEMBERS_MAX && network->connected[peer];
+}
+
+/* Returns the activity that the test has set for the peer. */
+static inline struct peers_activity network_poll_activity(struct peers *peers, node_id peer)
+{
+    const struct peers_activity none = {0};
+
+    return peer < FIXTURE_MEMBERS_MAX ? ((struct fake_network *)peers)->activity[peer] : none;
 }
 
 /* Records the list of members to dial. */
@@ -197,6 +213,7 @@ static inline struct peers_network network_calls(struct fake_network *network)
                                   .send_control = network_send_control,
                                   .flush = network_flush,
                                   .is_connected = network_is_connected,
+                                  .poll_activity = network_poll_activity,
                                   .set_members = network_set_members,
                                   .revalidate = network_revalidate,
                                   .snapshot_offer = network_snapshot_offer,

@@ -38,7 +38,8 @@ static void metrics_fixture_fini(struct metrics_fixture *f)
 
 static const char *render(struct metrics_fixture *f)
 {
-    size_t len_bytes = ms_metrics_render(f->page, f->text, TEXT_BYTES);
+    size_t len_bytes =
+        ms_metrics_render(ms_metrics_slot(f->page, MS_ROLE_APID, 0), f->text, TEXT_BYTES);
 
     cr_assert_lt(len_bytes, TEXT_BYTES);
     cr_assert_eq(len_bytes, strlen(f->text));
@@ -241,10 +242,12 @@ Test(metrics, short_buffer_is_truncated_and_full_length_returned)
     char small[100];
 
     metrics_fixture_init(&f);
-    whole = ms_metrics_render(f.page, NULL, 0);
+    whole = ms_metrics_render(ms_metrics_slot(f.page, MS_ROLE_APID, 0), NULL, 0);
     cr_assert_gt(whole, sizeof(small));
     memset(small, 'x', sizeof(small));
-    cr_assert_eq(ms_metrics_render(f.page, small, sizeof(small) - 1), whole);
+    cr_assert_eq(
+        ms_metrics_render(ms_metrics_slot(f.page, MS_ROLE_APID, 0), small, sizeof(small) - 1),
+        whole);
     cr_assert_eq(small[sizeof(small) - 1], 'x');
     cr_assert_eq(small[sizeof(small) - 2], '\0');
     metrics_fixture_fini(&f);

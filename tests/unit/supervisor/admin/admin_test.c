@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/ipc/cluster_status.h"
 #include "supervisor/admin/command.h"
 #include "supervisor/admin/execute.h"
 
@@ -94,13 +95,20 @@ Test(admin_input, remaining_input_at_eof_is_a_line)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static struct admin_status shown;
+static struct ms_node_status shown;
 static char calls[256];
 
-static void fake_status(void *ctx, struct admin_status *out)
+static int fake_status(void *ctx, struct v3_arena *arena, struct admin_status *out,
+                       struct ms_err *err)
 {
     (void)ctx;
-    *out = shown;
+    (void)err;
+    *out = (struct admin_status){
+        .worker_count = 2,
+        .workers = {
+            {.name = "raftd", .state = "running", .pid = 4242, .restarts = 0, .uptime_ms = 1200},
+            {.name = "apid", .state = "waiting", .last_pid = 4240, .restarts = 3}}};
+    return ms_cluster_status_build(&shown, arena, &out->cluster);
 }
 
 static int fake_restart(void *ctx, const char *worker, struct ms_err *err)
@@ -405,15 +413,17 @@ Test(admin_reload, is_asynchronous_and_formats_its_result)
 
 static void show_a_leader(void)
 {
-    shown = (struct admin_status){
+    shown = (struct ms_node_status){
         .id = 1,
-        .storage = "memory",
-        .status =
+        .storage = MS_STORAGE_MEMORY,
+        .now = {.ns = 5000000000},
+        .raft =
             {.self = 1,
              .leader = 1,
              .term = 2,
              .commit = 9,
              .role = MS_RAFT_LEADER,
+             .health_expires_ns = 6000000000,
              .member_count = 1,
              .members = {{.id = 1, .role = MS_MEMBER_VOTER, .peer_url = "http://127.0.0.1:9021"}}},
         .first_index = 1,
@@ -421,24 +431,33 @@ static void show_a_leader(void)
         .applied = 9,
         .snapshot_index = 0,
         .revision = 7,
-        .worker_count = 2,
-        .workers =
-            {{.name = "raftd", .state = "running", .pid = 4242, .restarts = 0, .uptime_ms = 1200},
-             {.name = "apid", .state = "waiting", .last_pid = 4240, .restarts = 3}},
     };
+    shown.raft.members[0].health =
+        (struct ms_member_health){.heard_ns = 4900000000,
+                                  .reachability = MS_REACHABLE,
+                                  .has_report = 1,
+                                  .report = {.applied = 9, .size_bytes = 1536, .version = "1.2.3"}};
 }
+
+#define FIRST_MEMBER_HEALTH                                                                     \
+    "\"is_leader\":true,\"reachability\":\"reachable\",\"last_heard_ms\":0,\"can_serve\":true," \
+    "\"problems\":[],\"applied\":9,\"lag\":0,\"version\":\"1.2.3\",\"size_bytes\":1536"
 
 Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
 {
     cr_assert_str_eq(
         run("status --json"),
-        "{\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
+        "{\"health\":{\"state\":\"healthy\","
+        "\"summary\":\"healthy: the cluster cannot tolerate a voter failure\",\"reasons\":[],"
+        "\"voters\":1,\"voters_healthy\":1,\"members_unreachable\":0,\"failure_tolerance\":0},"
+        "\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
         "\"last_index\":9,\"commit\":9,\"applied\":9,\"snapshot_index\":0,\"revision\":7,"
         "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0,\"auth_enabled\":false},"
         "\"workers\":[{\"name\":\"raftd\",\"pid\":4242,"
         "\"state\":\"running\",\"restarts\":0,\"uptime_ms\":1200},{\"name\":\"apid\",\"pid\":4240,"
         "\"state\":\"waiting\",\"restarts\":3,\"uptime_ms\":0}],\"members\":[{\"id\":1,"
-        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"\"}],"
+        "\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"\"," FIRST_MEMBER_HEALTH
+        "}],"
         "\"listeners\":{\"clients\":[],\"peers\":[],\"metrics\":[]}}\n\n");
     cr_assert_str_eq(run("--json workers"),
                      "[{\"name\":\"raftd\",\"pid\":4242,\"state\":\"running\",\"restarts\":0,"
@@ -449,16 +468,16 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
 Test(admin_status, full_or_stalled_disk_is_reported, .init = show_a_leader)
 {
     cr_assert_not_null(strstr(run("status"), "disk         ok\n"));
-    shown.status.log_full = 1;
+    shown.raft.log_full = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"full\""));
-    shown.status.log_stalled = 1;
+    shown.raft.log_stalled = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"disk\":\"stalled\""));
     cr_assert_not_null(strstr(run("status"), "disk         stalled\n"));
 }
 
 Test(admin_status, stalled_quorum_is_reported, .init = show_a_leader)
 {
-    shown.status.quorum_stalled = 1;
+    shown.raft.quorum_stalled = 1;
     cr_assert_not_null(strstr(run("status --json"), "\"quorum\":\"stalled\""));
     cr_assert_not_null(strstr(run("status"), "quorum       stalled"));
 }
@@ -470,27 +489,43 @@ Test(admin_status, text_is_aligned, .init = show_a_leader)
                                      "apid                -  waiting           3         -\n\n");
     cr_assert_not_null(strstr(run("status"), "state        leader\n"));
     cr_assert_not_null(strstr(run("status"), "log          1 to 9\n"));
-    cr_assert_not_null(
-        strstr(run("status"), "1               voter  http://127.0.0.1:9021  (unstarted)\n"));
+    cr_assert_eq(strstr(run("status"), "cluster      healthy: "), last);
+    cr_assert_not_null(strstr(run("status"), "1       voter  http://127.0.0.1:9021  (unstarted)"));
+}
+
+Test(admin_status, expired_information_is_not_shown, .init = show_a_leader)
+{
+    shown.now.ns = shown.raft.health_expires_ns;
+    cr_assert_eq(strstr(run("status"), "cluster      unknown: raftd on this node"), last);
+    cr_assert_not_null(strstr(last, "state        unknown\nleader       none\n"));
+    cr_assert_not_null(strstr(last, "no      unknown  1.1s        -    -        -\n"), "%s", last);
 }
 
 Test(admin_status, member_list_and_leader_output, .init = show_a_leader)
 {
-    shown.status.members[1] =
+    shown.raft.members[1] =
         (struct ms_status_member){.id = 3, .role = MS_MEMBER_LEARNER, .peer_url = "http://h:1"};
-    shown.status.member_count = 2;
-    strcpy(shown.status.members[0].name, "db1");
-    cr_assert_str_eq(run("member list"),
-                     "MEMBER           ROLE  PEER URL               NAME\n"
-                     "1               voter  http://127.0.0.1:9021  db1\n"
-                     "3             learner  http://h:1             (unstarted)\n\n");
+    shown.raft.member_count = 2;
+    strcpy(shown.raft.members[0].name, "db1");
+    shown.raft.members[1].health.reachability = MS_UNREACHABLE;
+    shown.raft.members[1].health.heard_ns = 1000000000;
+    cr_assert_str_eq(
+        run("member list"),
+        "MEMBER  ROLE     PEER URL               NAME         LEADER  HEALTH       LAST HEARD  LAG  VERSION  SIZE\n"
+        "1       voter    http://127.0.0.1:9021  db1          yes     ok           0ms         0    1.2.3    1.5KiB\n"
+        "3       learner  http://h:1             (unstarted)  no      unreachable  4.0s        -    -        -\n"
+        "tolerance    0 more failures\n\n");
     cr_assert_str_eq(
         run("--json member list"),
-        "[{\"id\":1,\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"db1\"},"
-        "{\"id\":3,\"peer_url\":\"http://h:1\",\"role\":\"learner\",\"name\":\"\"}]\n\n");
+        "[{\"id\":1,\"peer_url\":\"http://127.0.0.1:9021\",\"role\":\"voter\",\"name\":\"db1\"," FIRST_MEMBER_HEALTH
+        ",\"cluster_failure_tolerance\":0},"
+        "{\"id\":3,\"peer_url\":\"http://h:1\",\"role\":\"learner\",\"name\":\"\","
+        "\"is_leader\":false,\"reachability\":\"unreachable\",\"last_heard_ms\":4000,"
+        "\"can_serve\":null,\"problems\":[],\"applied\":null,\"lag\":null,\"version\":null,"
+        "\"size_bytes\":null,\"cluster_failure_tolerance\":0}]\n\n");
     cr_assert_str_eq(run("leader"), "leader       1\nterm         2\n\n");
     cr_assert_str_eq(run("leader --json"), "{\"leader\":1,\"term\":2}\n\n");
-    shown.status.leader = 0;
+    shown.raft.leader = 0;
     cr_assert_str_eq(run("leader"), "leader       none\nterm         2\n\n");
     cr_assert_str_eq(run("leader --json"), "{\"leader\":0,\"term\":2}\n\n");
 }
@@ -508,7 +543,7 @@ Test(admin_status, raft_states_are_named)
 
     show_a_leader();
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        shown.status.role = cases[i].role;
+        shown.raft.role = cases[i].role;
         cr_assert_not_null(strstr(run("--json status"), cases[i].json));
     }
 }
@@ -525,7 +560,8 @@ Test(admin_status, tolerates_garbage_in_status_page)
     for (size_t i = 0; i < sizeof(fillings) / sizeof(fillings[0]); i++) {
         json_t *parsed;
 
-        memset(&shown.status, fillings[i], sizeof(shown.status));
+        memset(&shown.raft, fillings[i], sizeof(shown.raft));
+        shown.raft.member_count = MS_STATUS_MEMBERS_MAX; /* as ms_status_page_read() ensures */
         (void)run("status");
         parsed = json_loads(run("--json status"), 0, NULL);
         cr_assert_eq(json_array_size(json_object_get(parsed, "members")), MS_STATUS_MEMBERS_MAX);

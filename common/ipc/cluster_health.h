@@ -1,0 +1,74 @@
+/*
+ * Decides whether the cluster is healthy, and if not, why. The status command, the ClusterStatus
+ * call and the metastore_cluster_* gauges all get their result here.
+ *
+ * The result is the view of the local member. The functions do no I/O and read no clock. They
+ * accept any status that ms_status_page_read() can return.
+ */
+#ifndef METASTORE_COMMON_IPC_CLUSTER_HEALTH_H
+#define METASTORE_COMMON_IPC_CLUSTER_HEALTH_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/ipc/metrics.h"
+#include "common/ipc/status_page.h"
+#include "common/outage.h"
+
+/* A copy of what the workers of a node have published. */
+struct ms_node_status {
+    /* The caller of ms_node_status_read_metrics() sets the fields in this group. */
+    node_id id;
+    enum ms_storage_kind storage;
+    struct ms_instant now;
+    bool is_raftd_down;
+    struct ms_raft_status raft; /* including the member list */
+
+    enum ms_outage outage;
+    bool is_auth_enabled;
+    bool has_space_alarm;
+    bool has_corrupt_alarm;
+    raft_index first_index;
+    raft_index last_index;
+    raft_index applied;
+    raft_index snapshot_index;
+    uint64_t revision;
+};
+
+/* The states of a cluster, from best to worst. */
+enum ms_cluster_state {
+    MS_CLUSTER_HEALTHY,
+    MS_CLUSTER_UNKNOWN,     /* this member lacks current information */
+    MS_CLUSTER_DEGRADED,    /* the cluster serves requests, but at least one member does not */
+    MS_CLUSTER_UNAVAILABLE, /* the cluster does not accept writes */
+};
+
+#define MS_HEALTH_REASON_BYTES  128
+#define MS_HEALTH_REASONS_MAX   (MS_STATUS_MEMBERS_MAX + 8)
+#define MS_HEALTH_SUMMARY_BYTES 768
+
+struct ms_cluster_health {
+    enum ms_cluster_state state;
+    /* False if raftd is not updating the status page, so that its health data must not be used. */
+    bool is_current;
+    uint32_t voters;
+    uint32_t voters_healthy;      /* voters that are reachable and report no problem */
+    uint32_t members_unreachable; /* including learners */
+    uint32_t failure_tolerance;   /* healthy voters in excess of a quorum */
+    size_t reason_count;
+    /* Why the cluster is not healthy, most important first. A reason has no final period. */
+    char reasons[MS_HEALTH_REASONS_MAX][MS_HEALTH_REASON_BYTES];
+    char summary[MS_HEALTH_SUMMARY_BYTES]; /* one line that starts with the state's name */
+};
+
+/* Fills in the fields of *node that come from the metrics page. */
+void ms_node_status_read_metrics(struct ms_node_status *node, const struct ms_metrics_page *page);
+
+/* Determines the health of the cluster as `node` sees it. */
+void ms_cluster_health_assess(const struct ms_node_status *node, struct ms_cluster_health *out);
+
+/* Returns the name of a state, as used in text and JSON. */
+const char *ms_cluster_state_name(enum ms_cluster_state state);
+
+#endif

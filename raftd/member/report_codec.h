@@ -1,0 +1,39 @@
+/*
+ * Encodes the health report that a member sends to the other members (raftd/member_reports.h).
+ *
+ * A report is a sequence of fields. Each field is a 1-byte tag, a 1-byte length and that many
+ * bytes. Numbers are little-endian.
+ *
+ *   tag  size  value
+ *     1     8  the highest index that the sender knows to be committed
+ *     2     8  the applied index
+ *     3     8  the size of the store in bytes
+ *     4     8  the problems, as a bit set of enum ms_problem
+ *     5     8  1 if the sender is the leader
+ *     6     .  the release version, in printable ASCII without spaces
+ *
+ * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
+ * therefore add fields without a new cluster version. Never reuse a tag.
+ */
+#ifndef METASTORE_RAFTD_MEMBER_REPORT_CODEC_H
+#define METASTORE_RAFTD_MEMBER_REPORT_CODEC_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/ipc/member_health.h"
+
+/* Maximum size of a report that this release encodes. */
+#define REPORT_CODEC_BYTES_MAX (5 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES)
+
+/* Encodes a report and returns its size in bytes. */
+size_t report_codec_encode(const struct ms_member_report *report,
+                           uint8_t dst[static REPORT_CODEC_BYTES_MAX]);
+
+/*
+ * Decodes a report. Unknown problems become MS_PROBLEM_OTHER, and a long version is truncated.
+ * Returns MS_EPROTO, and leaves *out unchanged, if the report is malformed.
+ */
+int report_codec_decode(const uint8_t *data, size_t len_bytes, struct ms_member_report *out);
+
+#endif

@@ -1,0 +1,288 @@
+#include "raftd/member_reports.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "raftd/member/report_codec.h"
+
+/*
+ * Lower limits of silence_ms. An idle connection carries a ping at least every five heartbeats, so
+ * a connection counts as silent only after it has missed three pings.
+ */
+#define SILENCE_ELECTION_TIMEOUTS 2u
+#define SILENCE_HEARTBEATS        15u
+#define SILENCE_MS_MIN            1000u
+
+/* Number of reports that a member sends within silence_ms. */
+#define REPORTS_PER_SILENCE 8u
+
+_Static_assert(REPORT_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a report is a control message");
+
+void member_reports_init(struct member_reports *reports, const struct ms_config *config,
+                         const struct peers_network *network)
+{
+    const uint64_t silence_ms = MAX(SILENCE_ELECTION_TIMEOUTS * config->election_timeout_ms,
+                                    SILENCE_HEARTBEATS * config->heartbeat_interval_ms);
+
+    *reports = (struct member_reports){
+        .self = config->id, .network = network, .silence_ms = MAX(silence_ms, SILENCE_MS_MIN)};
+}
+
+/* Returns the position of a peer in `members`, or `count` if it is not being observed. */
+static size_t position_of(const struct member_reports *reports, node_id peer)
+{
+    size_t at = 0;
+
+    while (at < reports->count && reports->members[at].id != peer) {
+        at++;
+    }
+    return at;
+}
+
+static struct observed_member *find(struct member_reports *reports, node_id peer)
+{
+    const size_t at = position_of(reports, peer);
+
+    return at < reports->count ? &reports->members[at] : NULL;
+}
+
+void member_reports_set_members(struct member_reports *reports, const struct ms_conf_state *conf,
+                                struct ms_instant now)
+{
+    struct observed_member members[MS_STATUS_MEMBERS_MAX];
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct observed_member added = {.id = conf->members[i].id, .since = now};
+        const struct observed_member *known = find(reports, added.id);
+
+        if (added.id != reports->self) {
+            members[count++] = known != NULL ? *known : added;
+        }
+    }
+    memcpy(reports->members, members, count * sizeof(members[0]));
+    reports->count = count;
+    reports->has_changed = true;
+    if (reports->ticked_at.ns == 0) {
+        reports->ticked_at = now;
+    }
+}
+
+static uint64_t interval_ms(const struct member_reports *reports)
+{
+    return reports->silence_ms / REPORTS_PER_SILENCE;
+}
+
+/* Returns the time without a tick after which this process counts as suspended. */
+static uint64_t suspension_ms(const struct member_reports *reports)
+{
+    return reports->silence_ms / 2;
+}
+
+static bool is_recent(const struct member_reports *reports, struct ms_instant at,
+                      struct ms_instant now)
+{
+    return at.ns != 0 && ms_clock_elapsed_ms(at, now) < reports->silence_ms;
+}
+
+/*
+ * Starts the observation again after this process was suspended. The silence in the meantime says
+ * nothing about the peers, and neither does the old data that is waiting in the sockets.
+ */
+static void resume(struct member_reports *reports, struct ms_instant now)
+{
+    reports->ignore_until = ms_clock_add_ms(now, interval_ms(reports));
+    for (size_t i = 0; i < reports->count; i++) {
+        reports->members[i].since = now;
+        reports->members[i].report_at.ns = 0;
+        reports->members[i].is_down = false;
+    }
+}
+
+void member_reports_tick(struct member_reports *reports, struct ms_instant now)
+{
+    const struct peers_network *network = reports->network;
+
+    if (ms_clock_elapsed_ms(reports->ticked_at, now) > suspension_ms(reports)) {
+        resume(reports, now);
+    }
+    reports->ticked_at = now;
+    reports->has_changed = true;
+    for (size_t i = 0; i < reports->count; i++) {
+        struct observed_member *member = &reports->members[i];
+        const struct peers_activity activity = network->poll_activity(network->peers, member->id);
+
+        if (now.ns >= reports->ignore_until.ns) {
+            member->incoming_at = activity.is_incoming_active ? now : member->incoming_at;
+            member->outgoing_at = activity.is_outgoing_active ? now : member->outgoing_at;
+        }
+    }
+}
+
+void member_reports_set_own(struct member_reports *reports, const struct ms_member_report *own,
+                            struct ms_instant now)
+{
+    const bool has_changed =
+        own->problems != reports->own.problems || own->is_leader != reports->own.is_leader;
+    uint8_t bytes[REPORT_CODEC_BYTES_MAX];
+    size_t len_bytes;
+
+    reports->own = *own;
+    if (!has_changed && now.ns < reports->send_at.ns) {
+        return;
+    }
+    reports->has_changed = true;
+    reports->send_at = ms_clock_add_ms(now, interval_ms(reports));
+    len_bytes = report_codec_encode(own, bytes);
+    for (size_t i = 0; i < reports->count; i++) {
+        /* The next report replaces one that cannot be sent. */
+        (void)peers_network_send_control(reports->network, reports->members[i].id,
+                                         PEERS_CONTROL_HEALTH_REPORT, bytes, len_bytes);
+    }
+}
+
+/* Returns the number of committed entries that the sender of a report has not applied. */
+static uint64_t lag_of(const struct ms_member_report *report, raft_index commit)
+{
+    const raft_index target = MAX(commit, report->commit);
+
+    return target > report->applied ? target - report->applied : 0;
+}
+
+static bool has_report(const struct member_reports *reports, const struct observed_member *member,
+                       struct ms_instant now)
+{
+    return is_recent(reports, member->report_at, now);
+}
+
+/* Returns the highest commit index that this node or a current report knows. */
+static raft_index known_commit(const struct member_reports *reports, struct ms_instant now)
+{
+    raft_index commit = reports->own.commit;
+
+    for (size_t i = 0; i < reports->count; i++) {
+        if (has_report(reports, &reports->members[i], now)) {
+            commit = MAX(commit, reports->members[i].report.commit);
+        }
+    }
+    return commit;
+}
+
+int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
+                          size_t len_bytes, struct ms_instant now)
+{
+    struct observed_member *member = find(reports, from);
+    struct ms_member_report report;
+
+    if (report_codec_decode(data, len_bytes, &report) != MS_OK) {
+        return MS_EPROTO;
+    }
+    if (member == NULL || now.ns < reports->ignore_until.ns) {
+        return MS_OK;
+    }
+    /* Other changes can wait for the next tick. */
+    reports->has_changed |= !has_report(reports, member, now) ||
+                            report.problems != member->report.problems ||
+                            report.is_leader != member->report.is_leader;
+    member->report = report;
+    member->report_at = now;
+    member->incoming_at = now;
+    /* Measure the lag now. Later, the entries committed since the report would count as lag. */
+    member->lag = lag_of(&report, known_commit(reports, now));
+    return MS_OK;
+}
+
+void member_reports_connected(struct member_reports *reports, node_id peer, struct ms_instant now)
+{
+    struct observed_member *member = find(reports, peer);
+
+    if (member != NULL) {
+        member->outgoing_at = now;
+        member->is_down = false;
+        reports->send_at = now;
+    }
+}
+
+void member_reports_lost(struct member_reports *reports, node_id peer)
+{
+    struct observed_member *member = find(reports, peer);
+
+    if (member != NULL && !member->is_down) {
+        member->is_down = true;
+        member->report_at.ns = 0;
+        reports->has_changed = true;
+    }
+}
+
+static enum ms_reachability reachability_of(const struct member_reports *reports,
+                                            const struct observed_member *member,
+                                            struct ms_instant now)
+{
+    const struct ms_instant in = member->incoming_at;
+    const struct ms_instant out = member->outgoing_at;
+    const bool receives = in.ns >= member->since.ns && is_recent(reports, in, now);
+    const bool sends = out.ns >= member->since.ns && is_recent(reports, out, now) &&
+                       peers_network_is_connected(reports->network, member->id);
+    const uint64_t apart_ms = MAX(ms_clock_elapsed_ms(in, out), ms_clock_elapsed_ms(out, in));
+
+    if (receives && sends) {
+        return MS_REACHABLE;
+    }
+    if (!member->is_down && is_recent(reports, member->since, now)) {
+        return MS_REACHABILITY_UNKNOWN;
+    }
+    /* If a member fails, both directions fall silent within one ping interval. */
+    return (receives || sends) && apart_ms > reports->silence_ms / 2 ? MS_REACHABLE_ONE_WAY
+                                                                     : MS_UNREACHABLE;
+}
+
+bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
+                               struct ms_instant now)
+{
+    const size_t at = position_of(reports, peer);
+    const enum ms_reachability reachability =
+        at < reports->count ? reachability_of(reports, &reports->members[at], now)
+                            : MS_REACHABILITY_UNKNOWN;
+
+    return reachability == MS_UNREACHABLE || reachability == MS_REACHABLE_ONE_WAY;
+}
+
+static struct ms_member_health health_of(const struct member_reports *reports,
+                                         const struct observed_member *member,
+                                         struct ms_instant now)
+{
+    struct ms_member_health health = {.heard_ns =
+                                          MAX(member->incoming_at.ns, member->outgoing_at.ns),
+                                      .reachability = reachability_of(reports, member, now)};
+
+    if (health.reachability != MS_UNREACHABLE && has_report(reports, member, now)) {
+        health.has_report = 1;
+        health.lag = member->lag;
+        health.report = member->report;
+    }
+    return health;
+}
+
+void member_reports_publish(struct member_reports *reports, struct ms_raft_status *status,
+                            struct ms_instant now)
+{
+    const struct ms_member_health own = {.heard_ns = now.ns,
+                                         .reachability = MS_REACHABLE,
+                                         .has_report = 1,
+                                         .lag = lag_of(&reports->own, known_commit(reports, now)),
+                                         .report = reports->own};
+
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        struct ms_status_member *member = &status->members[i];
+        const struct observed_member *observed = find(reports, member->id);
+
+        if (observed != NULL) {
+            member->health = health_of(reports, observed, now);
+        } else if (member->id == reports->self) {
+            member->health = own;
+        }
+    }
+    status->health_expires_ns = ms_clock_add_ms(reports->ticked_at, suspension_ms(reports)).ns;
+    reports->has_changed = false;
+}

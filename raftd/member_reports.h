@@ -1,0 +1,76 @@
+/*
+ * Tracks the health of all members, for the status commands and the metrics. Raft does not use it.
+ *
+ * Every member sends a report about itself (raftd/member/report_codec.h) directly to every other
+ * member, at an interval and whenever its problems change. No leader is involved, and a report is
+ * never forwarded. A report that is not renewed expires.
+ *
+ * Reachability comes from the activity on the two connections to a member, and not from its
+ * reports. It is therefore also known for a release that sends no reports.
+ */
+#ifndef METASTORE_RAFTD_MEMBER_REPORTS_H
+#define METASTORE_RAFTD_MEMBER_REPORTS_H
+
+#include "common/config/config.h"
+#include "common/ipc/status_page.h"
+#include "raftd/peer/peers.h"
+
+/* What this node has observed of another member. A time of 0 means never. */
+struct observed_member {
+    node_id id;
+    struct ms_instant since;       /* Start of the uninterrupted observation. */
+    struct ms_instant incoming_at; /* Last activity on the connection that the member dialed. */
+    struct ms_instant outgoing_at; /* Last activity on the connection that this node dialed. */
+    struct ms_instant report_at;
+    bool is_down; /* True if the outgoing connection has failed and is not back yet. */
+    uint64_t lag;
+    struct ms_member_report report;
+};
+
+struct member_reports {
+    node_id self;
+    const struct peers_network *network;
+    uint64_t silence_ms; /* After this time, a connection counts as silent and a report expires. */
+    struct ms_instant ticked_at;
+    struct ms_instant ignore_until; /* Input before this time may have waited in a socket buffer. */
+    struct ms_instant send_at;
+    bool has_changed; /* True if member_reports_publish() has something new to write. */
+    struct ms_member_report own;
+    size_t count;
+    struct observed_member members[MS_STATUS_MEMBERS_MAX];
+};
+
+/* Initializes the state without any members. `network` must outlive `reports`. */
+void member_reports_init(struct member_reports *reports, const struct ms_config *config,
+                         const struct peers_network *network);
+
+/* Sets the members to observe. What is known about the remaining members is kept. */
+void member_reports_set_members(struct member_reports *reports, const struct ms_conf_state *conf,
+                                struct ms_instant now);
+
+/* Records the activity on the connections. Call this function on every tick. */
+void member_reports_tick(struct member_reports *reports, struct ms_instant now);
+
+/* Sets this node's own report, and sends it to the other members if that is due. */
+void member_reports_set_own(struct member_reports *reports, const struct ms_member_report *own,
+                            struct ms_instant now);
+
+/* Handles a PEERS_CONTROL_HEALTH_REPORT message. Returns MS_EPROTO if it is malformed. */
+int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
+                          size_t len_bytes, struct ms_instant now);
+
+/* Records that the outgoing connection to a peer is established, and makes a report due. */
+void member_reports_connected(struct member_reports *reports, node_id peer, struct ms_instant now);
+
+/* Records that a peer's process has gone away, or that the connection to it is lost. */
+void member_reports_lost(struct member_reports *reports, node_id peer);
+
+/* Returns true if a peer has been found to be unreachable in at least one direction. */
+bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
+                               struct ms_instant now);
+
+/* Writes the health of each member of `status`, and the time at which that information expires. */
+void member_reports_publish(struct member_reports *reports, struct ms_raft_status *status,
+                            struct ms_instant now);
+
+#endif

@@ -1,0 +1,72 @@
+/*
+ * Produces this node's own health report, and publishes the health of all members
+ * (raftd/member_reports.h).
+ */
+#include "raftd/node_private.h"
+
+static uint64_t storaged_gauge(const struct raftd_node *node, enum ms_metric metric)
+{
+    return ms_metrics_peek(ms_metrics_page_of(node->options.metrics), MS_ROLE_STORAGED, 0, metric);
+}
+
+static uint32_t problem_if(bool condition, enum ms_problem problem)
+{
+    return condition ? (uint32_t)problem : 0;
+}
+
+void raftd_node_sample_health(struct raftd_node *node)
+{
+    const enum ms_outage outage = ms_metrics_outage(ms_metrics_page_of(node->options.metrics));
+
+    member_reports_tick(&node->reports, node->now);
+    node->sampled_size_bytes = storaged_gauge(node, MS_METRIC_DB_BYTES);
+    node->sampled_problems =
+        problem_if(storaged_gauge(node, MS_METRIC_STORE_FULL) != 0, MS_PROBLEM_OUT_OF_SPACE) |
+        problem_if(outage == MS_OUTAGE_CORRUPT, MS_PROBLEM_QUARANTINED) |
+        problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
+}
+
+static bool has_apid(const struct raftd_node *node)
+{
+    for (uint32_t i = 0; i < node->slots_used; i++) {
+        if (ms_link_is_open(&node->api.slots[i].link)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint32_t own_problems(const struct raftd_node *node,
+                             const struct status_writer_inputs *inputs)
+{
+    const bool has_leader = node->basic.lead != 0 &&
+                            !member_reports_is_cut_off(&node->reports, node->basic.lead, node->now);
+
+    return node->sampled_problems |
+           problem_if(node->transfer.is_quarantined, MS_PROBLEM_QUARANTINED) |
+           problem_if(disk_pressure_local_level(&node->disk) != MS_LOG_SPACE_OK,
+                      MS_PROBLEM_OUT_OF_SPACE) |
+           problem_if(inputs->log_stalled && node->log.have_state, MS_PROBLEM_STALLED) |
+           problem_if(!node->log.have_state || !node->apply.have_state, MS_PROBLEM_STORAGE_DOWN) |
+           problem_if(!has_apid(node), MS_PROBLEM_API_DOWN) |
+           problem_if(node->draining || inputs->removed, MS_PROBLEM_STOPPING) |
+           problem_if(!has_leader, MS_PROBLEM_NO_LEADER) |
+           problem_if(has_leader && node->apply.applied < inputs->catch_up_index,
+                      MS_PROBLEM_CATCHING_UP);
+}
+
+void raftd_node_report_health(struct raftd_node *node, const struct status_writer_inputs *inputs)
+{
+    const struct ms_member_report own = {.commit = inputs->cluster_commit,
+                                         .applied = node->apply.applied,
+                                         .size_bytes = node->sampled_size_bytes,
+                                         .problems = own_problems(node, inputs),
+                                         .is_leader = node->basic.state == RAFT_STATE_LEADER,
+                                         .version = MS_VERSION};
+
+    member_reports_set_own(&node->reports, &own, node->now);
+    if (node->reports.has_changed) {
+        member_reports_publish(&node->reports, status_writer_edit_members(&node->status_writer),
+                               node->now);
+    }
+}

@@ -1,0 +1,18 @@
+/*
+ * Runs `status`, `member` and `leader` through the client API instead of the admin socket.
+ *
+ * The code that serves the admin socket parses the command and formats its output here too. Only
+ * its actions are replaced, by calls of the Admin service.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_CLUSTER_H
+#define METASTORE_SUPERVISOR_CTL_CLUSTER_H
+
+#include "supervisor/ctl/keys/command_context.h"
+
+/*
+ * Runs a CLUSTER_COMMAND of supervisor/admin/commands.def. Returns MS_EUSAGE, or MS_EIO for any
+ * other failure, so that the exit status is the same as with the admin socket.
+ */
+int ctl_cluster(struct command_context *ctx, struct ms_err *err);
+
+#endif
