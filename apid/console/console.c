@@ -8,7 +8,8 @@
 
 #include "apid/console/files.h"
 
-#define ROOT "/ui/"
+#define BARE_ROOT "/ui"
+#define ROOT      BARE_ROOT "/"
 
 /* Text in index.html that is replaced with the version hash. */
 #define VERSION_PLACEHOLDER "VERSION-OF-FILES"
@@ -44,8 +45,12 @@ void console_init(struct console *console)
 
 bool console_matches_request(const struct request_input *input)
 {
-    return request_text_starts_with(input->target, ROOT) && input->framing == FRAMING_VALID &&
-           !input->is_too_large &&
+    struct request_text target = input->target;
+
+    /* The first test spares other requests the search for the query string. */
+    return request_text_starts_with(target, BARE_ROOT) &&
+           request_is_console_path(request_text_split(&target, '?')) &&
+           input->framing == FRAMING_VALID && !input->is_too_large &&
            (request_text_equals(input->method, "GET") ||
             request_text_equals(input->method, "HEAD"));
 }
@@ -89,15 +94,46 @@ static struct response file_response(const struct console *console, struct reque
     return response_error(API_ERROR_NOT_FOUND);
 }
 
+/*
+ * Redirects /ui to /ui/ with the same query. The location is relative, so that it is also correct
+ * behind a proxy that serves the node under a path prefix.
+ */
+static struct response redirect_response(struct http_exchange *exchange, struct request_text query)
+{
+    static const char relative_root[] = "." ROOT;
+    char *location = http_alloc(exchange, sizeof(relative_root) + 1 + 3 * query.len_bytes);
+    char *at = stpcpy(location, relative_root);
+
+    if (query.len_bytes > 0) {
+        *at++ = '?';
+    }
+    for (size_t i = 0; i < query.len_bytes; i++) {
+        const unsigned char byte = (unsigned char)query.data[i];
+
+        if (byte > ' ' && byte <= '~') {
+            *at++ = (char)byte;
+        } else {
+            at += snprintf(at, sizeof("%00"), "%%%02X", byte);
+        }
+    }
+    *at = '\0';
+    return (struct response){.status = 301, .location = location};
+}
+
 void console_on_request(const struct console *console, struct http_exchange *exchange,
                         const struct request_input *input)
 {
-    struct request_text target = input->target;
-    /* Ignore the query string, because mail and chat programs add parameters to links. */
-    const struct request_text path = request_text_split(&target, '?');
-    const struct response response = request_text_equals(path, ROOT)
-                                         ? page_response(console, exchange)
-                                         : file_response(console, path);
+    struct request_text query = input->target;
+    /* Accept any query string, because mail and chat programs add parameters to links. */
+    const struct request_text path = request_text_split(&query, '?');
+    struct response response;
 
+    if (request_text_equals(path, BARE_ROOT)) {
+        response = redirect_response(exchange, query);
+    } else if (request_text_equals(path, ROOT)) {
+        response = page_response(console, exchange);
+    } else {
+        response = file_response(console, path);
+    }
     http_respond(exchange, &response);
 }

@@ -1,6 +1,7 @@
 /*
  * Serves the web console.
  *
+ *   /ui                a redirect to /ui/
  *   /ui/               the HTML page, which browsers revalidate on every load
  *   /ui/VERSION/NAME   scripts, styles and images, which browsers cache indefinitely
  *
@@ -25,8 +26,8 @@ struct console {
 void console_init(struct console *console);
 
 /*
- * Returns true for a well-formed GET or HEAD request under /ui/. Any other request under /ui/ goes
- * to the REST API, which rejects it.
+ * Returns true for a well-formed GET or HEAD request for /ui or a path under /ui/. Any other
+ * request for these paths goes to the REST API, which rejects it.
  */
 bool console_matches_request(const struct request_input *input);
 

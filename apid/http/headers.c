@@ -129,6 +129,10 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers, const struct
         h2o_add_header(pool, headers, H2O_TOKEN_WWW_AUTHENTICATE, NULL, response->challenge,
                        strlen(response->challenge));
     }
+    if (response->location != NULL) {
+        h2o_add_header(pool, headers, H2O_TOKEN_LOCATION, NULL, response->location,
+                       strlen(response->location));
+    }
     if (response->retry_after) {
         h2o_add_header(pool, headers, H2O_TOKEN_RETRY_AFTER, NULL, H2O_STRLIT("1"));
     }

@@ -56,6 +56,12 @@ static inline struct request_text request_text_split(struct request_text *text, 
     return part;
 }
 
+/* Returns true if `path`, which has no query string, is /ui or lies under /ui/. */
+static inline bool request_is_console_path(struct request_text path)
+{
+    return request_text_skip(&path, "/ui") && (path.len_bytes == 0 || path.data[0] == '/');
+}
+
 struct request_input {
     struct request_text method;
     struct request_text target; /* Path and query string, not percent-decoded. */

@@ -140,6 +140,8 @@ struct response {
     const char *allow; /* Value of the Allow header (a string constant), or NULL for none. */
     /* Value of the WWW-Authenticate header (a string constant), or NULL for none. */
     const char *challenge;
+    /* Value of the Location header (a string constant or from http_alloc()), or NULL for none. */
+    const char *location;
     uint64_t revision; /* Revision to send as the ETag, or 0 for none. */
     /* The content at this URL never changes, so clients may cache it indefinitely. */
     bool is_immutable;

@@ -62,6 +62,33 @@ Test(console, page_has_a_strict_csp_and_is_not_cached)
     node_finish(&node);
 }
 
+static void assert_redirect(const char *method, const char *target, const char *location)
+{
+    ASSERT_STATUS(send_with(method, target, NULL, NULL), 301);
+    cr_assert_not_null(http_header(&response, "location"));
+    cr_assert_str_eq(http_header(&response, "location"), location);
+    assert_header_has("cache-control", "no-cache");
+    assert_body("");
+}
+
+Test(console, path_without_the_slash_redirects_and_is_not_a_key)
+{
+    node_start(&node, NULL);
+    assert_redirect("GET", "/ui", "./ui/");
+    assert_redirect("HEAD", "/ui", "./ui/");
+    assert_redirect("GET", "/ui?", "./ui/");
+    assert_redirect("GET", "/ui?from=mail&a=%0d%0a//b?c", "./ui/?from=mail&a=%0d%0a//b?c");
+    assert_redirect("GET", "/ui?\xc3\xbc", "./ui/?%C3%BC");
+
+    ASSERT_STATUS(http_put(client, "/ui", "x", &response), 404);
+    ASSERT_STATUS(send_with("DELETE", "/ui", NULL, NULL), 404);
+    ASSERT_STATUS(send_with("POST", "/ui", NULL, NULL), 404);
+    ASSERT_STATUS(http_put(client, "/uid", "x", &response), 204);
+    ASSERT_STATUS(http_get(client, "/uid", &response), 200);
+    assert_body("x");
+    node_finish(&node);
+}
+
 Test(console, assets_are_immutable_and_fit_the_size_budget)
 {
     static const struct {

@@ -385,6 +385,8 @@ Test(request, reserved_names_are_not_keys)
     expect_error("GET", "/v3/kv/range", API_ERROR_RESERVED);
     expect_error("POST", "/v3/kv/put", API_ERROR_RESERVED);
     expect_error("PUT", "/ui/index.html", API_ERROR_RESERVED);
+    expect_error("PUT", "/ui", API_ERROR_RESERVED);
+    expect_error("PUT", "/%75i", API_ERROR_RESERVED);
     expect_error("PUT", "/%763/x", API_ERROR_RESERVED);
     expect_error("PUT", "/%763beta/x", API_ERROR_RESERVED);
     expect_error("PUT", "http://host/v3alpha/x", API_ERROR_RESERVED);
