@@ -19,8 +19,10 @@
     X(dom, js, SCRIPT)      \
     X(editor, js, SCRIPT)   \
     X(format, js, SCRIPT)   \
+    X(hex, js, SCRIPT)      \
     X(history, js, SCRIPT)  \
     X(keys, js, SCRIPT)     \
+    X(leases, js, SCRIPT)   \
     X(login, js, SCRIPT)    \
     X(metrics, js, SCRIPT)  \
     X(monitor, js, SCRIPT)  \

@@ -4,47 +4,32 @@
 import assert from 'node:assert/strict';
 
 import {scenario} from './fixture.mjs';
-import {eventually} from './nodes.mjs';
 
 const dialogOf = (page, name) => page.getByRole('dialog', {name});
-
-/** Waits for the cluster version that users and roles require. */
-const supportsUsers = (node) =>
-    eventually(async () => assert.ok((await node.status()).node.cluster_version > 1));
-
-async function logIn(page, user, password) {
-    const dialog = dialogOf(page, 'Log in to metastore');
-
-    await dialog.getByLabel('User').fill(user);
-    await dialog.getByLabel('Password').fill(password);
-    await dialog.getByRole('button', {name: 'Log in'}).click();
-}
 
 /** Enables authentication. The user alice may change /app/ and read /shared/motd. */
 async function enable(node) {
     const asRoot = (line) => node.ctl('--user=root:rootpw', ...line.split(' '));
 
-    await supportsUsers(node);
+    await node.enableAuthentication();
     for (const line of [
         'put /app/a one', 'put /app/gone x', 'del /app/gone', 'put /shared/motd hello',
         'put /shared/secret x', 'put /vault/key x', 'put /vault/gone x', 'del /vault/gone',
-        'user add root:rootpw', 'user add alice:pw', 'role add app', 'user grant-role alice app',
-        'role grant-permission app readwrite /app/ --prefix',
-        'role grant-permission app read /shared/motd', 'auth enable',
+        'role grant-permission app read /shared/motd',
     ]) await asRoot(line);
     return asRoot;
 }
 
 scenario('a user browses and watches only the permitted keys', async (tools) => {
-    const {page, node, value, item, open, see, press, inspect} = tools;
+    const {page, node, value, item, open, see, press, inspect, logIn} = tools;
     const asRoot = await enable(node);
 
     await open('#keys:/shared/motd');
-    await logIn(page, 'alice', 'wrong');
+    await logIn('alice', 'wrong');
     await see('The user name or the password is wrong');
     await page.keyboard.press('Escape');
     await inspect('login');
-    await logIn(page, 'alice', 'pw');
+    await logIn('alice', 'pw');
     await see('Only the keys that you may read are shown');
     await item('motd').waitFor();
     assert.deepEqual(await page.getByRole('treeitem').locator('.label').allTextContents(),
@@ -76,32 +61,32 @@ scenario('a user browses and watches only the permitted keys', async (tools) => 
 }, {requestsFail: true});
 
 scenario('an edit and the watch survive the end of a token', async (tools) => {
-    const {page, node, value, item, open, see, press} = tools;
+    const {page, node, value, item, open, see, press, logIn} = tools;
     const asRoot = await enable(node);
 
     await open('#keys:/app/a');
-    await logIn(page, 'alice', 'pw');
+    await logIn('alice', 'pw');
     await value.fill('two');
     await asRoot('user passwd alice --new-user-password=new');
     await see('Your session has ended');
-    await logIn(page, 'alice', 'new');
+    await logIn('alice', 'new');
     await press('Save');
     await see('Saved /app/a');
     await asRoot('put /app/live x');
     await item('live').waitFor();
 
     await asRoot('user delete alice');
-    await logIn(page, 'root', 'rootpw');
+    await logIn('root', 'rootpw');
     await item('/vault/').waitFor();
 }, {requestsFail: true});
 
 scenario('root manages authentication, users and roles', async (tools) => {
-    const {page, node, open, see, press, confirm, inspect} = tools;
+    const {page, node, open, see, press, confirm, inspect, logIn} = tools;
     const fill = (label, text) =>
         page.getByRole('dialog').getByLabel(label, {exact: true}).fill(text);
     const name = '<b>bob</b>';
 
-    await supportsUsers(node);
+    await node.supportsUsers();
     await open('#users');
     await see('Authentication is disabled');
     await press('Enable authentication');
@@ -111,7 +96,7 @@ scenario('root manages authentication, users and roles', async (tools) => {
     await see('The two passwords differ');
     await fill('Repeat the password', 'rootpw');
     await confirm('Enable');
-    await logIn(page, 'root', 'rootpw');
+    await logIn('root', 'rootpw');
 
     await press('Add role');
     await fill('Name', 'app');

@@ -49,6 +49,13 @@ function toolsFor(page, cluster) {
         press,
         confirm: (verb) => press(verb, page.getByRole('dialog')),
         inspect: (name) => inspect(page, name),
+        async logIn(user, password) {
+            const dialog = page.getByRole('dialog', {name: 'Log in to metastore'});
+
+            await dialog.getByLabel('User').fill(user);
+            await dialog.getByLabel('Password').fill(password);
+            await press('Log in', dialog);
+        },
     };
 }
 

@@ -30,10 +30,13 @@ scenario('binary data and line endings are preserved exactly', async (tools) => 
     await item('/\\xff/').click();
     await item('grüß\\x00\\xfe').click();
     await page.reload();
+    await press('Edit hex');
     assert.equal(await value.inputValue(), '00 ff');
-    await value.fill('00 f');
-    await press('Save');
-    assert.match(await value.evaluate((field) => field.validationMessage), /pairs/);
+    for (const invalid of ['00 f', '0 ff 1', '00000000  00 ff  |..|']) {
+        await value.fill(invalid);
+        await press('Save');
+        assert.match(await value.evaluate((field) => field.validationMessage), /pairs/);
+    }
     await value.fill('00 fe 80');
     await press('Save');
     await node.has('/%ff/gr%C3%BC%C3%9F%00%fe', [0, 0xfe, 0x80]);
@@ -140,12 +143,16 @@ scenario('encodings and diffs round-trip for all short inputs', async ({page, op
     await open('');
     assert.deepEqual(await page.evaluate(async () => {
         const load = (name) => import(new URL(name, document.scripts[0].src));
-        const [bytes, {compare}] = await Promise.all([load('bytes.js'), load('diff.js')]);
+        const [bytes, {compare, compareBytes}] =
+            await Promise.all([load('bytes.js'), load('diff.js')]);
         const words = (parts, length) => length === 0 ? ['']
             : ['', ...words(parts, length - 1).flatMap((word) => parts.map((part) => word + part))];
         const side = (a, b, other) => compare([...a], [...b])
             .filter(({tag}) => tag !== other).map(({text}) => text).join('');
         const texts = words([...'abc'], 4);
+        const patched = (a, b) => compareBytes(a, b).reduceRight((text, [old, fresh]) =>
+            text.slice(0, old.from) + b.slice(fresh.from, fresh.to) + text.slice(old.to), a);
+        const values = words(['a', 'b', '0123456789'], 4);
 
         return [
             words(['\\', 'x', '41', '%', '\0', '\n', '\xc3', '\xbc', '\xff'], 4).filter((key) =>
@@ -153,6 +160,7 @@ scenario('encodings and diffs round-trip for all short inputs', async ({page, op
                 bytes.fromUrl(bytes.toUrl(key)) !== key || bytes.fromHex(bytes.toHex(key)) !== key),
             texts.filter((a) =>
                 texts.some((b) => side(a, b, 'ins') !== a || side(a, b, 'del') !== b)),
+            values.filter((a) => values.some((b) => patched(a, b) !== b)),
             words([...'"\\ {],:'], 3).map((word) => ({[word]: [word, {}, [1]]})).filter((value) =>
                 bytes.indentJson(JSON.stringify(value)) !== JSON.stringify(value, null, 2)),
         ].flat();

@@ -108,6 +108,25 @@ class Node {
         return bytes;
     }
 
+    /** Calls the v3 API and returns the response. */
+    async call(path, message = {}) {
+        return JSON.parse(await this.send('POST', `/v3/${path}`, JSON.stringify(message)));
+    }
+
+    /** Waits for the cluster version that users and roles require. */
+    supportsUsers() {
+        return eventually(async () => assert.ok((await this.status()).node.cluster_version > 1));
+    }
+
+    /** Enables authentication. The user alice, with the password "pw", may change /app/. */
+    async enableAuthentication() {
+        await this.supportsUsers();
+        for (const line of [
+            'user add root:rootpw', 'user add alice:pw', 'role add app', 'user grant-role alice app',
+            'role grant-permission app readwrite /app/ --prefix', 'auth enable',
+        ]) await this.ctl('--user=root:rootpw', ...line.split(' '));
+    }
+
     put(path, value) {
         return this.send('PUT', path, value);
     }

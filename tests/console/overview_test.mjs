@@ -37,6 +37,14 @@ scenario('the page survives restarts of apid and of the node', async ({page, nod
     assert.equal(await page.getByText('has not responded').count(), 0);
 }, {requestsFail: true});
 
+scenario('/ui leads to the console and keeps the query and the screen', async (tools) => {
+    const {page, node, see} = tools;
+
+    await page.goto(`${node.url}/ui?from=mail#leases`);
+    await see('There are no leases');
+    assert.equal(page.url(), `${node.url}/ui/?from=mail#leases`);
+});
+
 scenario('the chosen theme is remembered', async ({page, open, press}) => {
     await open('');
     await press('Toggle dark mode');

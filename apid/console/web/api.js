@@ -14,6 +14,11 @@ export class ServerError extends Error {
         super(`Server error: ${text.replace(/^etcdserver: (mvcc: )?/, '')}.`);
         this.isCompacted = text.includes('compacted');
     }
+
+    /** The message for a failed read. */
+    get reason() {
+        return this.message;
+    }
 }
 
 /** The user lacks a permission. The message names what the call at path requires. */
@@ -26,6 +31,7 @@ class DeniedError extends ServerError {
             'kv/range': 'may not read this data',
             'watch': 'may not read this data',
             'kv/txn': 'needs read and write permission for this key and the other keys of its lease',
+            'lease/timetolive': 'may not read all keys of this lease',
             'lease/revoke': 'may not write all keys of this lease',
         }[path] ?? 'needs the root role for this';
 
@@ -49,6 +55,9 @@ function errorOf(text, path, token) {
 
 /** The node did not respond, or the response was cut off. */
 export class NetworkError extends Error {
+    /** The message for a failed read. */
+    reason = 'The node is not responding.';
+
     constructor(cause) {
         super('The node is not responding. A pending change may have been applied.', {cause});
     }

@@ -7,6 +7,7 @@ import {openCluster} from './cluster.js';
 import {h, render} from './dom.js';
 import {clock} from './format.js';
 import {openKeys} from './keys.js';
+import {openLeases} from './leases.js';
 import {account, askToLogIn} from './login.js';
 import {consoleOf, monitor} from './monitor.js';
 import {openOverview} from './overview.js';
@@ -22,6 +23,7 @@ import {badge, icon, notice, toast} from './widgets.js';
 const SCREENS = [
     {name: 'overview', title: 'Overview', icon: 'overview', open: openOverview},
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
+    {name: 'leases', title: 'Leases', icon: 'clock', open: openLeases},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
     {name: 'users', title: 'Users', icon: 'user', open: openUsers},
 ];

@@ -8,7 +8,7 @@
 const HEX = Array.from({length: 256}, (_, code) => code.toString(16).padStart(2, '0'));
 
 const decoder = new TextDecoder('utf-8', {fatal: true, ignoreBOM: true});
-const hexOf = (byte) => HEX[byte.charCodeAt(0)];
+export const hexOf = (byte) => HEX[byte.charCodeAt(0)];
 const byteOf = (hex) => String.fromCharCode(parseInt(hex, 16));
 const escaped = (bytes) => bytes.replace(/./gs, (byte) => `\\x${hexOf(byte)}`);
 
@@ -32,12 +32,11 @@ export const toHex = (bytes) =>
     bytes.replace(/./gs, (byte, at) => hexOf(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
 
 export function fromHex(text) {
-    const digits = text.replace(/\s/g, '');
-
-    if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) {
+    /* Check each group, because two stray digits would shift all digits between them. */
+    if (/[^0-9a-f\s]/i.test(text) || text.split(/\s+/).some(({length}) => length % 2 !== 0)) {
         throw new Error('Enter bytes as pairs of hexadecimal digits.');
     }
-    return digits.replace(/../g, byteOf);
+    return text.replace(/\s/g, '').replace(/../g, byteOf);
 }
 
 /**

@@ -10,9 +10,9 @@ import {showKey} from './bytes.js';
 import {difference} from './diff.js';
 import {h, render} from './dom.js';
 import {Editor} from './editor.js';
-import {count, duration} from './format.js';
+import {count, duration, leaseName} from './format.js';
 import {KeyHistory} from './history.js';
-import {get, secondsLeft, swap} from './store.js';
+import {get, getLease, swap} from './store.js';
 import {badge, button, card, confirmDialog, icon, notice, toast} from './widgets.js';
 
 const LEASE_EVERY_MS = 1000;
@@ -25,7 +25,7 @@ addEventListener('beforeunload', (event) => {
 });
 
 /** Isolates each path segment, so that right-to-left names do not reorder the path. */
-const pathOf = (key) => showKey(key).split(/(\/)/).map((part) => h('bdi', part));
+export const pathOf = (key) => showKey(key).split(/(\/)/).map((part) => h('bdi', part));
 
 export class Detail {
     #signal;
@@ -99,8 +99,10 @@ export class Detail {
             const lease = this.#current?.lease;
 
             try {
-                render(this.#lease, lease && badge([icon('clock'),
-                    `expires in ${duration(await secondsLeft(lease, this.#signal))}`], 'warn'));
+                const left = lease && ((await getLease(lease, this.#signal))?.left ?? 0);
+
+                render(this.#lease,
+                    lease && badge([icon('clock'), `expires in ${duration(left)}`], 'warn'));
             } catch (error) {
                 if (!isRemote(error)) throw error;
                 render(this.#lease, badge('TTL unknown', 'warn'));
@@ -114,12 +116,14 @@ export class Detail {
         const current = this.#current;
         const draft = drafts.get(this.key);
         const conflicts = Boolean(draft) && draft.base?.revision !== current?.revision;
+        const lease = current?.lease && leaseName(current.lease);
 
         this.#editor.element.hidden = !current && !draft;
         render(this.#info, current
             ? `version ${count(current.number)} · revision ${count(current.revision)} · ` +
                 `created at revision ${count(current.created)}`
-            : 'This key does not exist.');
+            : 'This key does not exist.',
+        lease && [' · lease ', h('a.mono.whole', {href: `#leases:${lease}`}, lease)]);
         render(this.#conflict, conflicts && notice('warn',
             `Another client ${current ? 'changed' : 'deleted'} this key while you were editing.`,
             'Your edit has not been saved. Their change:',

@@ -1,16 +1,21 @@
 /*
- * Editor for one value, as text, JSON or hex bytes. Switching the format never changes the value.
+ * Shows one value as JSON, text or a hex dump, and edits it as JSON, text or hex digits. Switching
+ * the format never changes the value.
  */
 import * as bytes from './bytes.js';
 import {h, render} from './dom.js';
 import {size} from './format.js';
+import {HexDump} from './hex.js';
 import {button, choice} from './widgets.js';
 
 /** A textarea takes seconds to lay out megabytes, so longer values are shown only on request. */
 const CHARS_SHOWN = 50000;
 const ROWS = {min: 4, max: 18};
 
-/* The formats, in order of preference. parse() gets the edited text and the original value. */
+/*
+ * The formats, in order of preference. show() may omit what follows the first maxChars + 1
+ * characters. parse() gets the edited text and the original value.
+ */
 const FORMATS = {
     JSON: {
         suits: (value) => bytes.isJson(bytes.toText(value)),
@@ -30,7 +35,13 @@ const FORMATS = {
         parse: (text, original) =>
             bytes.fromText(original.includes('\r\n') ? text.replaceAll('\n', '\r\n') : text),
     },
-    Bytes: {suits: () => true, show: bytes.toHex, parse: bytes.fromHex},
+    /* The dump is read-only, so its offsets and its text column can never end up in the value. */
+    'Hex dump': {suits: () => true, show: () => '', isDump: true},
+    'Edit hex': {
+        suits: () => true,
+        show: (value, maxChars) => bytes.toHex(value.slice(0, maxChars)),
+        parse: bytes.fromHex,
+    },
 };
 
 export class Editor {
@@ -40,11 +51,12 @@ export class Editor {
         button('Download', () => this.#download(), {class: 'quiet'}));
     #note = h('div.bar.muted');
     #field = h('textarea.mono', {'aria-label': 'Value', spellcheck: 'false'});
+    #dump = new HexDump();
     #value = '';
     #format = null;
     #isDirty = false;
 
-    element = h('div.stack.tight', this.#tools, this.#field, this.#note);
+    element = h('div.stack.tight', this.#tools, this.#field, this.#dump.element, this.#note);
     onedit = null;
 
     constructor() {
@@ -74,9 +86,13 @@ export class Editor {
         this.#value = value;
         this.#format = formats.includes(format) ? format : formats[0];
         this.#isDirty = false;
-        const text = FORMATS[this.#format].show(value);
+        const {show, isDump = false} = FORMATS[this.#format];
+        const text = show(value, maxChars);
         const isTruncated = text.length > maxChars;
 
+        this.#field.hidden = isDump;
+        this.#dump.element.hidden = !isDump;
+        if (isDump) this.#dump.show(value);
         this.#field.value = text.slice(0, maxChars);
         this.#field.readOnly = isTruncated;
         this.#field.rows =

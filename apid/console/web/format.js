@@ -22,6 +22,21 @@ export const size = inUnits({B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB
 export const latency = inUnits({µs: 1e-6, ms: 1e-3, s: 1});
 export const clock = (timeMs) => new Date(timeMs).toLocaleTimeString('en-GB');
 
+/** Formats a lease ID, given in decimal, as etcdctl does. IDs are signed and have 64 bits. */
+export function leaseName(id) {
+    const number = BigInt(id);
+
+    return number < 0
+        ? `-${(-number).toString(16).padStart(15, '0')}` : number.toString(16).padStart(16, '0');
+}
+
+/** The inverse of leaseName(). Also accepts the unsigned form. Returns null for other text. */
+export function parseLease(name) {
+    const [, sign, digits] = name.match(/^(-?)(?:0x)?([0-9a-f]{1,16})$/i) ?? [];
+
+    return digits ? `${BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n))}` : null;
+}
+
 export const plural = (number, one, many = `${one}s`) =>
     `${count(number)} ${number === 1 ? one : many}`;
 

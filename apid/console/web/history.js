@@ -7,6 +7,7 @@
 import {difference} from './diff.js';
 import {h, render} from './dom.js';
 import {count, size} from './format.js';
+import {lineBytes} from './hex.js';
 import {lastDeletion, previous} from './store.js';
 import {badge, button, icon} from './widgets.js';
 
@@ -37,6 +38,14 @@ export class KeyHistory {
         this.#key = key;
         this.#signal = signal;
         this.#restore = restore;
+        let width = lineBytes();
+
+        addEventListener('resize', () => {
+            if (width === lineBytes()) return;
+            width = lineBytes();
+            this.#differences = new WeakMap();
+            if (this.#entries.length > 0) this.#draw();
+        }, {signal});
     }
 
     /** Loads history back from current (null if the key is absent). Cancels any earlier load. */

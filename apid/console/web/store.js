@@ -99,20 +99,27 @@ export async function listFolder(prefix, limit, signal) {
     }
 }
 
-/** Returns the first keys whose names contain text, and whether there are more. */
-export async function search(text, limit, signal) {
+/** Yields batches of the keys whose names contain text, in key order. */
+async function* matching(text, signal) {
     const matches = filterFor(text);
-    const found = [];
 
     for (let from = MIN_KEY; ;) {
         const {keys, total} = await names(from, MIN_KEY, LONG_PAGE_KEYS, signal);
 
-        found.push(...keys.filter(({key}) => matches(key)));
-        if (found.length > limit || keys.length === total) {
-            return {entries: found.slice(0, limit), hasMore: found.length > limit};
-        }
+        yield keys.filter(({key}) => matches(key));
+        if (keys.length === total) return;
         from = keys.at(-1).key + MIN_KEY;
     }
+}
+
+/** Returns the first keys whose names contain text, and whether there are more. */
+export async function search(text, limit, signal) {
+    const found = [];
+
+    for await (const batch of matching(text, signal)) {
+        if (found.push(...batch) > limit) break;
+    }
+    return {entries: found.slice(0, limit), hasMore: found.length > limit};
 }
 
 /* ---- watches and history ---- */
@@ -241,10 +248,30 @@ export async function create(key, value, ttlSeconds) {
     const lease = ttlSeconds ? (await call('lease/grant', {TTL: ttlSeconds})).ID : undefined;
     const {succeeded} = await swap(key, null, value, lease);
 
-    if (!succeeded && lease) await call('lease/revoke', {ID: lease});
+    if (!succeeded && lease) await revokeLease(lease);
     return succeeded;
 }
 
-export async function secondsLeft(lease, signal) {
-    return Number((await call('lease/timetolive', {ID: lease}, {signal})).TTL ?? 0);
+/* ---- leases; an ID is a decimal string, because a Number cannot hold 64 bits ---- */
+
+/** Returns the IDs of all leases, in the order in which they expire. */
+export async function listLeases(signal) {
+    return ((await call('lease/leases', {}, {signal})).leases ?? []).map(({ID}) => ID);
 }
+
+/** Returns {granted, left, keys} with TTLs in seconds, or null if the lease does not exist. */
+export async function getLease(id, signal, {withKeys = false} = {}) {
+    const {TTL = 0, grantedTTL, keys = []} =
+        await call('lease/timetolive', {ID: id, keys: withKeys}, {signal});
+
+    return TTL < 0 ? null : {granted: Number(grantedTTL), left: Number(TTL), keys: keys.map(atob)};
+}
+
+/** Yields batches of the leases of the keys whose names contain text. IDs may repeat. */
+export async function* searchLeases(text, signal) {
+    for await (const batch of matching(text, signal)) {
+        yield batch.map(({lease}) => lease).filter(Boolean);
+    }
+}
+
+export const revokeLease = (id) => call('lease/revoke', {ID: id});

@@ -2,6 +2,7 @@
  * UI components shared by all screens.
  */
 import {h, svg} from './dom.js';
+import {count} from './format.js';
 
 const TOAST_MS = 10000;
 
@@ -46,6 +47,28 @@ export const field = (label, input, hint) =>
 export const choice = (label, names, chosen, choose) =>
     h('div.choice', {role: 'group', 'aria-label': label},
         names.map((name) => button(name, () => choose(name), {'aria-pressed': name === chosen})));
+
+/** Returns start, or the start of the last page if the list has become too short for start. */
+export const pageStart = (start, perPage, total) =>
+    Math.max(0, Math.min(start, (Math.ceil(total / perPage) - 1) * perPage));
+
+/**
+ * Buttons for paging through total items, or false if one page is enough. They call go(start). The
+ * buttons are never disabled, because a disabled button loses the keyboard focus.
+ */
+export function pager(items, {start, perPage, total}, go) {
+    const move = (label, wanted) => {
+        const target = pageStart(wanted, perPage, total);
+
+        return button(label, () => go(target), {'aria-disabled': target === start});
+    };
+
+    return total > perPage && h('div.bar', {role: 'group', 'aria-label': `Pages of ${items}`},
+        h('span.muted.grow.whole', `${count(start + 1)}–${count(Math.min(start + perPage, total))} ` +
+            `of ${count(total)} ${items}`),
+        h('div.bar', move('First', 0), move('Previous', start - perPage),
+            move('Next', start + perPage), move('Last', total)));
+}
 
 /** On narrow screens, each row becomes a block whose cells are labeled by data-column. */
 export const table = (columns, rows) => h('table',

@@ -1,0 +1,388 @@
+/*
+ * The Leases screen: the list of leases (#leases), and one lease with all its keys (#leases:ID).
+ *
+ * The API returns all lease IDs in one response, and all keys of a lease in another. The screen
+ * therefore loads details only for the leases that it shows, and reloads long lists less often.
+ */
+import {isAbort, isRemote, pause} from './api.js';
+import {filterFor, toUrl} from './bytes.js';
+import {pathOf} from './detail.js';
+import {h, render} from './dom.js';
+import {count, duration, leaseName, parseLease, plural} from './format.js';
+import {getLease, listLeases, revokeLease, searchLeases} from './store.js';
+import {badge, button, card, choice, confirmDialog, heading, notice, pager, pageStart, table, tile,
+    toast} from './widgets.js';
+
+const PAGE_LEASES = 25;
+const PAGE_KEYS = 100;
+const KEYS_PER_ROW = 3;
+const TYPING_MS = 150;
+const TICK_MS = 1000;
+const RELOAD_MS = 3000;
+/** A browser has six connections to a node, and the health check must not wait for one. */
+const PARALLEL_CALLS = 2;
+
+/** Returns the time at which to reload a list: 1 ms later for each of its items. */
+const dueAfter = (items) => performance.now() + RELOAD_MS + items;
+const isDue = (dueMs) => performance.now() >= dueMs;
+
+class Lease {
+    /** The granted TTL in seconds. */
+    granted = NaN;
+    /** The first keys in key order, or null if they are not loaded or not readable. */
+    keys = null;
+    keyCount = NaN;
+    isDenied = false;
+    isGone = false;
+    #keysMax;
+    #endMs = NaN;
+    #timeDueMs = 0;
+    #keysDueMs = 0;
+
+    constructor(id, keysMax) {
+        this.id = id;
+        this.name = leaseName(id);
+        this.#keysMax = keysMax;
+    }
+
+    /** The remaining TTL in seconds. It is unknown after a failed load, which may miss a renewal. */
+    get left() {
+        return Math.ceil((this.#endMs - performance.now()) / 1000);
+    }
+
+    forgetTime() {
+        this.#endMs = NaN;
+        this.#timeDueMs = 0;
+    }
+
+    /** Loads what is due. A denied request is not repeated, because it would fill the audit log. */
+    async load(signal) {
+        if (!isDue(this.#timeDueMs) && this.left > 0) return;
+        const withKeys = !this.isDenied && isDue(this.#keysDueMs);
+        let found;
+
+        try {
+            found = await getLease(this.id, signal, {withKeys});
+        } catch (error) {
+            if (!error.isDenied || !withKeys) throw error;
+            Object.assign(this, {isDenied: true, keys: null, keyCount: NaN});
+            return this.load(signal);
+        }
+        this.isGone = found === null;
+        if (this.isGone) return;
+        this.granted = found.granted;
+        this.#endMs = performance.now() + found.left * 1000;
+        this.#timeDueMs = dueAfter(0);
+        if (!withKeys) return;
+        this.keyCount = found.keys.length;
+        this.keys = found.keys.sort().slice(0, this.#keysMax);
+        this.#keysDueMs = dueAfter(this.keyCount);
+    }
+
+    /** Asks for confirmation with the current number of keys, and calls onrevoked() afterwards. */
+    async askToRevoke(signal, onrevoked) {
+        const now = new Lease(this.id, KEYS_PER_ROW);
+
+        await now.load(signal);
+        if (now.isGone) throw new Error(`The lease ${this.name} has expired or was revoked.`);
+        confirmDialog({
+            title: `Revoke the lease ${this.name}?`,
+            body: [
+                h('p', now.isDenied ? 'All keys of this lease will be deleted.'
+                    : `${plural(now.keyCount, 'key')} will be deleted.`,
+                ' The client that holds the lease loses its locks and cannot renew the lease.'),
+                now.keyCount > 0 && keyList(now.keys, (key) => h('span.mono', pathOf(key)),
+                    now.keyCount > KEYS_PER_ROW && `and ${count(now.keyCount - KEYS_PER_ROW)} more`),
+            ],
+            verb: 'Revoke',
+            isDangerous: true,
+            act: async () => {
+                await revokeLease(this.id);
+                toast(`Revoked the lease ${this.name}.`);
+                onrevoked();
+            },
+        });
+    }
+}
+
+const keyLink = (key) => h('a.mono', {href: `#keys:${toUrl(key)}`}, pathOf(key));
+const keyList = (keys, show, rest) =>
+    h('ul.lease-keys', keys.map((key) => h('li', show(key))), rest && h('li', rest));
+
+/** Creates a search field that calls onchange(text) when the user pauses. */
+function filterField(label, onchange) {
+    const input = h('input', {type: 'search', 'aria-label': label, placeholder: label,
+        spellcheck: 'false', autocapitalize: 'off'});
+    let typing;
+
+    input.oninput = () => {
+        clearTimeout(typing);
+        typing = setTimeout(() => onchange(input.value), TYPING_MS);
+    };
+    return input;
+}
+
+/**
+ * Calls view.load() and view.draw() once per second while the tab is visible, and shows a failure
+ * in view.failure. Returns a function that starts the next round immediately.
+ */
+function keepCurrent(view, signal) {
+    let wake;
+    const loop = async () => {
+        while (!signal.aborted) {
+            const woken = new Promise((resolve) => wake = resolve);
+
+            try {
+                if (!document.hidden) await view.load();
+                render(view.failure);
+            } catch (error) {
+                if (!isRemote(error)) throw error;
+                view.shown.forEach((lease) => lease.forgetTime());
+                render(view.failure, notice('warn', 'The leases cannot be loaded.',
+                    `${error.reason} The page tries again automatically.`));
+            }
+            view.draw();
+            await Promise.race([woken, pause(TICK_MS)]);
+        }
+    };
+
+    loop();
+    return () => wake();
+}
+
+class LeaseList {
+    #signal;
+    #reload;
+    /** All leases as {id, name}, in the order in which they expire. null until loaded. */
+    #all = null;
+    #listDueMs = 0;
+    #matches = [];
+    #start = 0;
+    #order = 'By ID';
+    #text = '';
+    /** The IDs of the leases that have a key that matches the filter. */
+    #foundByKey = new Set();
+    #search = null;
+    #orders = h('div');
+    #status = h('p.muted', {role: 'status'});
+    #body = h('div.stack.tight.leases');
+
+    shown = [];
+    failure = h('div', {role: 'alert'});
+
+    constructor(element, signal) {
+        this.#signal = signal;
+        element.replaceChildren(
+            heading('Leases', 'When a lease expires or is revoked, its keys are deleted.',
+                this.#orders),
+            this.failure,
+            h('section.card', filterField('Filter by lease ID or key', (text) => this.#find(text)),
+                this.#status, this.#body));
+        this.#reload = keepCurrent(this, signal);
+        this.draw();
+    }
+
+    async load() {
+        if (isDue(this.#listDueMs)) {
+            this.#all = (await listLeases(this.#signal)).map((id) => ({id, name: leaseName(id)}));
+            this.#listDueMs = dueAfter(this.#all.length);
+            this.#select();
+        }
+        const waiting = [...this.shown];
+
+        await Promise.all(Array.from({length: PARALLEL_CALLS}, async () => {
+            /* Skip the leases that the user has paged away from in the meantime. */
+            for (let lease; (lease = waiting.shift());) {
+                if (this.shown.includes(lease)) await lease.load(this.#signal);
+            }
+        }));
+        this.#drop(this.shown.filter(({isGone}) => isGone));
+    }
+
+    /** Removes leases from the list without waiting for its next reload. */
+    #drop(leases) {
+        if (leases.length === 0) return;
+        const ids = new Set(leases.map(({id}) => id));
+
+        this.#all = this.#all.filter(({id}) => !ids.has(id));
+        this.#select();
+    }
+
+    async #find(text) {
+        this.#search?.abort();
+        const search = this.#search = new AbortController();
+        const found = this.#foundByKey = new Set();
+
+        this.#text = text.trim();
+        this.#start = 0;
+        this.#select();
+        try {
+            const signal = AbortSignal.any([this.#signal, search.signal]);
+
+            for await (const ids of this.#text ? searchLeases(this.#text, signal) : []) {
+                const known = found.size;
+
+                ids.forEach((id) => found.add(id));
+                if (found.size > known) this.#select();
+            }
+        } catch (error) {
+            if (!isAbort(error)) throw error;
+        } finally {
+            if (this.#search === search) this.#search = null;
+            this.draw();
+        }
+    }
+
+    /** Applies the filter and the order. */
+    #select() {
+        const text = this.#text.toLowerCase();
+        const exact = [text, parseLease(text)];
+
+        this.#matches = (this.#all ?? []).filter(({id, name}) =>
+            name.includes(text) || exact.includes(id) || this.#foundByKey.has(id));
+        if (this.#order === 'By ID') this.#matches.sort((a, b) => a.name < b.name ? -1 : 1);
+        this.#turnTo(this.#start);
+    }
+
+    #turnTo(start) {
+        const known = new Map(this.shown.map((lease) => [lease.id, lease]));
+
+        this.#start = pageStart(start, PAGE_LEASES, this.#matches.length);
+        this.shown = this.#matches.slice(this.#start, this.#start + PAGE_LEASES)
+            .map(({id}) => known.get(id) ?? new Lease(id, KEYS_PER_ROW));
+        this.draw();
+        if (this.shown.some(({id}) => !known.has(id))) this.#reload();
+    }
+
+    #summary() {
+        if (!this.#all) return this.failure.hasChildNodes() ? 'No leases are loaded.' : 'Loading…';
+        const total = plural(this.#all.length, 'lease');
+
+        if (!this.#text) return this.#all.length > 0 ? total : 'There are no leases.';
+        return `Found ${count(this.#matches.length)} of ${total}.` +
+            (this.#search ? ' Still searching the key names…' : '');
+    }
+
+    #row(lease) {
+        const {name, keys, keyCount} = lease;
+        const href = `#leases:${name}`;
+        const attached = keyCount > 0 && keyList(keys, keyLink,
+            keyCount > keys.length && h('a', {href}, `all ${plural(keyCount, 'key')}`));
+
+        return [
+            h('a.mono', {href}, name),
+            duration(lease.granted),
+            duration(lease.left),
+            lease.isDenied ? badge('not permitted') : attached || h('span.muted', keys ? 'none' : '…'),
+            button('Revoke', () => lease.askToRevoke(this.#signal, () => this.#drop([lease])),
+                {class: 'bad', 'aria-label': `Revoke: lease ${name}`}),
+        ];
+    }
+
+    draw() {
+        const page = {start: this.#start, perPage: PAGE_LEASES, total: this.#matches.length};
+
+        render(this.#orders, choice('Order', ['By ID', 'By expiry'], this.#order, (order) => {
+            this.#order = order;
+            this.#start = 0;
+            this.#select();
+        }));
+        render(this.#status, this.#summary());
+        render(this.#body,
+            this.shown.length > 0 && table(
+                ['Lease', 'Granted TTL', 'Remaining TTL', 'Keys', 'Actions'],
+                this.shown.map((lease) => this.#row(lease))),
+            pager('leases', page, (start) => this.#turnTo(start)));
+    }
+}
+
+class LeaseDetail {
+    #signal;
+    #lease;
+    #text = '';
+    #start = 0;
+    /** The keys that match the filter, and the list and the filter from which they were taken. */
+    #selection = {};
+    #top = h('div.stack');
+    #keys = h('div.stack.tight');
+    #card;
+
+    shown;
+    failure = h('div', {role: 'alert'});
+
+    constructor(element, signal, id) {
+        this.#signal = signal;
+        this.#lease = new Lease(id, Infinity);
+        this.shown = [this.#lease];
+        this.#card = card('Keys', null, filterField('Filter the keys', (text) => {
+            this.#text = text;
+            this.#start = 0;
+            this.draw();
+        }), this.#keys);
+        element.replaceChildren(
+            h('a', {href: '#leases'}, '← All leases'), this.failure, this.#top, this.#card);
+        keepCurrent(this, signal);
+        this.draw();
+    }
+
+    load() {
+        return this.#lease.load(this.#signal);
+    }
+
+    #matches() {
+        const {keys} = this.#lease;
+        const text = this.#text;
+
+        if (this.#selection.keys !== keys || this.#selection.text !== text) {
+            this.#selection = {keys, text, matches: text ? keys.filter(filterFor(text)) : keys};
+        }
+        return this.#selection.matches;
+    }
+
+    #drawKeys() {
+        const matches = this.#matches();
+        const start = pageStart(this.#start, PAGE_KEYS, matches.length);
+
+        render(this.#keys,
+            h('p.muted', {role: 'status'}, `${plural(matches.length, 'key')} found`),
+            keyList(matches.slice(start, start + PAGE_KEYS), keyLink),
+            pager('keys', {start, perPage: PAGE_KEYS, total: matches.length}, (next) => {
+                this.#start = next;
+                this.draw();
+            }));
+    }
+
+    draw() {
+        const lease = this.#lease;
+        const revoke = () => lease.askToRevoke(this.#signal, () => location.assign('#leases'));
+
+        render(this.#top,
+            heading(['Lease ', h('code', lease.name)], `In the REST and JSON APIs, its ID is ${lease.id}.`,
+                !lease.isGone && button('Revoke', revoke, {class: 'bad'})),
+            lease.isGone
+                ? notice('warn', 'This lease does not exist.', 'It may have expired or been revoked.')
+                : h('dl.tiles',
+                    tile('Granted TTL', duration(lease.granted)),
+                    tile('Remaining TTL', duration(lease.left)),
+                    tile('Keys', count(lease.keyCount))),
+            lease.isDenied && notice('warn', 'The keys are not shown.',
+                'Listing them requires permission to read all keys of the lease.'));
+        this.#card.hidden = lease.isGone || !lease.keyCount;
+        if (!this.#card.hidden) this.#drawKeys();
+    }
+}
+
+export function openLeases(element, signal) {
+    let controller = null;
+
+    return (argument) => {
+        const id = parseLease(argument);
+
+        controller?.abort();
+        controller = new AbortController();
+        const viewSignal = AbortSignal.any([signal, controller.signal]);
+
+        if (id === null) new LeaseList(element, viewSignal);
+        else new LeaseDetail(element, viewSignal, id);
+    };
+}
