@@ -245,6 +245,7 @@ def plan(quick):
     tooling = [
         Step("docs", "tests/docs/docs.py", "check", f"{BUILD}/tests/docs/tables", quick=True),
         Step("setup", "tests/setup.sh", BUILD),
+        Step("build-errors", "tests/build-errors.sh"),
         Step("check", *MAKE, "check", exclusive=True),
         Step("mutations", *MAKE, "unit-mutations", exclusive=True),
     ]

@@ -63,7 +63,7 @@ def main():
                 finished_s.append(time.monotonic() - started)
     for process in background:
         finish(process, True)
-    print(f"{path} passed: the first command finished {finished_s[0]:.0f} s after the clone, the last after {finished_s[-1]:.0f} s")
+    print(f"{path} passed: {finished_s[0]:.0f} s from the clone to the first response, {finished_s[-1]:.0f} s in total")
 
 
 if __name__ == "__main__":
