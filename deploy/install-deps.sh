@@ -49,7 +49,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-libcurl4-openssl-dev python3-etcd3gw" ;;
+libcurl4-openssl-dev python3-etcd3gw dpkg-dev" ;;
     bench) packages="$build python3 wrk nghttp2-client" ;;
     fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;
