@@ -36,13 +36,20 @@ static int get_status(void *ctx, struct v3_arena *arena, struct admin_status *ou
 
     (void)arena;
     client->sends_password = true;
-    if (invoke(client, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS, &request, err) != MS_OK) {
-        return MS_EIO;
-    }
-    out->cluster = *(const struct v3_cluster_status_response *)client->response.fields;
-    if (out->cluster.health == NULL || out->cluster.node == NULL) {
-        return ms_err_set(err, MS_EPROTO, 0, "%s sent an incomplete status",
-                          client->endpoints[client->current]);
+    /* If a node lacks current information, for example because it is starting, ask the next one. */
+    for (size_t left = client->endpoint_count; left > 0; left--) {
+        if (invoke(client, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS, &request, err) != MS_OK) {
+            return MS_EIO;
+        }
+        out->cluster = *(const struct v3_cluster_status_response *)client->response.fields;
+        if (out->cluster.health == NULL || out->cluster.node == NULL) {
+            return ms_err_set(err, MS_EPROTO, 0, "%s sent an incomplete status",
+                              client->endpoints[client->current]);
+        }
+        if (!admin_status_is_unknown(out->cluster.health)) {
+            break;
+        }
+        client_next_endpoint(client);
     }
     return MS_OK;
 }

@@ -268,8 +268,7 @@ Test(admin, single_node_is_sole_member_and_leader)
     /* A successful write implies that the node is the leader. */
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
-    cr_assert_not_null(strstr(out, "1               voter  http://127.0.0.1:9021  node1\n"), "%s",
-                       out);
+    cr_assert_not_null(strstr(out, "\n1       voter  http://127.0.0.1:9021  node1 "), "%s", out);
     cr_assert_eq(ctl_line("member list --json"), 0, "%s", out);
     json = json_loads(out, 0, NULL);
     cr_assert_eq(json_array_size(json), 1, "%s", out);
@@ -310,9 +309,9 @@ Test(admin, invalid_membership_changes_are_rejected_without_effect)
         cr_assert_eq(strncmp(out, "error: ", 7), 0, "%s: %s", lines[i], out);
     }
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
-    cr_assert_not_null(strstr(out, "1               voter  http://127.0.0.1:9021  node1\n"), "%s",
-                       out);
-    cr_assert_eq(strchr(strchr(out, '\n') + 1, '\n')[1], '\0', "more than one member: %s", out);
+    cr_assert_not_null(strstr(out, "\n1       voter  http://127.0.0.1:9021  node1 "), "%s", out);
+    cr_assert_eq(strchr(strchr(out, '\n') + 1, '\n'), strstr(out, "\ntolerance "),
+                 "more than one member: %s", out);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     node_finish(&node);
 }
@@ -332,7 +331,7 @@ Test(admin, learner_can_be_added_updated_and_removed)
     node_start(&node, "--cluster", url, NULL);
     cr_assert_eq(ctl_line("member add 2 http://127.0.0.1:7 --learner"), 0, "%s", out);
     cr_assert_eq(ctl_line("member list"), 0, "%s", out);
-    cr_assert_not_null(strstr(out, "2             learner  http://127.0.0.1:7 "), "%s", out);
+    cr_assert_not_null(strstr(out, "\n2       learner  http://127.0.0.1:7 "), "%s", out);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(ctl_line("member promote 2"), 1,
                  "a learner that never ran must not be promoted: %s", out);

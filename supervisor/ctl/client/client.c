@@ -334,11 +334,17 @@ static const struct call *probe_of(const struct client *client)
     return client->options.user != NULL || client->options.tls.cert != NULL ? &list : &read;
 }
 
-static int verify_endpoint(struct client *client, struct ms_instant until, struct ms_err *err)
+static int verify_endpoint(struct client *client, const struct call *call, struct ms_instant until,
+                           struct ms_err *err)
 {
     const int rc =
         client->endpoint_verified ? MS_OK : call_node(client, probe_of(client), until, err);
 
+    /* A learner rejects the health check, but it forwards membership changes to the leader. */
+    if (rc == MS_EUNAVAILABLE && call->method == V3_CALL_CHANGE_MEMBER &&
+        message_error_has(err, "not supported for learner")) {
+        return MS_OK;
+    }
     /*
      * The node may deny the health check to this client. That still counts as success, because the
      * node responded.
@@ -365,7 +371,7 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
         const struct ms_instant attempt_deadline = within(attempt_ms, deadline);
         const bool is_once = call->kind == CLIENT_ONCE;
         struct ms_err why;
-        int rc = is_once ? verify_endpoint(client, attempt_deadline, &why) : MS_OK;
+        int rc = is_once ? verify_endpoint(client, call, attempt_deadline, &why) : MS_OK;
 
         if (rc == MS_OK) {
             rc = call_node(client, call, is_once ? deadline : attempt_deadline, &why);
