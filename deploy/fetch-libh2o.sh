@@ -72,13 +72,16 @@ configured_mirrors() {
 
 # Prints why the last apt command failed, followed by apt's own messages.
 explain_failure() {
-    if grep -qiE 'signature|not signed|NO_PUBKEY|NOSPLIT|NODATA' apt.log; then
+    # apt calls a repository "not signed" even if the server merely refused to send the signature.
+    if grep -qE ' (40[137]|429|5[0-9][0-9])  ' apt.log; then
+        echo "the mirror or the proxy refused the request"
+    elif grep -qiE 'signature|not signed|NO_PUBKEY|NOSPLIT|NODATA' apt.log; then
         echo "the signature is not a valid signature of the Debian archive"
     elif grep -qE 'Hash Sum mismatch|unexpected size' apt.log; then
         echo "a file does not match the checksum that Debian signed"
     elif grep -qE 'is expired|not valid yet' apt.log; then
         echo "the mirror is out of date, or this machine's clock is wrong"
-    elif grep -qE '404|does not have a Release file|Unable to find a source|File not found' apt.log; then
+    elif grep -qE ' 404  |does not have a Release file|Unable to find a source|File not found' apt.log; then
         echo "the mirror does not have the source packages of Debian 12"
     else
         echo "the mirror cannot be reached"
