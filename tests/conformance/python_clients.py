@@ -73,8 +73,7 @@ def over_grpc(port):
 
 
 def over_json(port):
-    client = etcd3gw.client(port=port)
-    client.api_path = "/v3/"
+    client = etcd3gw.Etcd3Client(port=port, api_path="/v3/")
     events, cancel = client.watch_prefix("/")
     show("put", lambda: client.put("/a", "1"))
     show("watch", lambda: next(events))
