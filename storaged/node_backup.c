@@ -41,16 +41,12 @@ static int check_disk_space(const struct store_node *node, struct ms_err *err)
     return MS_OK;
 }
 
-static void request_backup(void *ctx, uint64_t request_id)
+static void request_backup(void *ctx, uint64_t request_id, bool with_log)
 {
-    const struct ms_control_take_snapshot take = {.request = request_id};
+    const struct ms_control_take_snapshot take = {
+        .request = request_id, .with_log = with_log, .checks_space = 1};
     struct store_node *node = ctx;
-    struct ms_err err = {.status = MS_OK};
 
-    if (check_disk_space(node, &err) != MS_OK) {
-        api_backups_failed(&node->api.backups, request_id, &err);
-        return;
-    }
     store_node_take_snapshot(node, &take);
     node->has_backup_request = true;
 }
@@ -84,6 +80,18 @@ static void on_snapshot_failed(void *ctx, uint64_t request, const struct ms_err 
     } else {
         node->options.snapshot_events.failed(node->options.snapshot_events.ctx, request, err);
     }
+}
+
+void store_node_take_snapshot(struct store_node *node,
+                              const struct ms_control_take_snapshot *request)
+{
+    struct ms_err err = {.status = MS_OK};
+
+    if (request->checks_space && check_disk_space(node, &err) != MS_OK) {
+        on_snapshot_failed(node, request->request, &err);
+        return;
+    }
+    snapshot_requests_add(&node->snapshot_requests, request, applier_meta(node->applier)->applied);
 }
 
 void node_backup_tick(struct store_node *node)

@@ -60,7 +60,8 @@ static int send_end(struct store *store)
 
 static int send_read(struct store *store, struct store_backup *backup)
 {
-    const struct ms_backup_read read = {.request = backup->request_id, .offset = backup->offset};
+    const struct ms_backup_read read = {
+        .request = backup->request_id, .offset = backup->offset, .format = backup->format};
     int rc = ms_link_send(&store->storaged.link, MS_IPC_BACKUP_READ, &read);
 
     if (rc == MS_OK) {

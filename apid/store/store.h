@@ -325,6 +325,7 @@ void store_change_member(struct store *store, struct store_member_change *change
 struct store_backup {
     struct store_call call;
     uint32_t user; /* must have the root role */
+    enum ms_backup_format format;
     /* The remaining fields are private to the store. */
     struct ms_queue_node node;
     uint64_t request_id; /* backup id sent to storaged; 0 before the first store_read_backup() */

@@ -38,6 +38,7 @@ static rpc_handler *const handlers[V3_CALL_COUNT] = {
     [V3_CALL_HASH] = v3_maintenance_hash,
     [V3_CALL_HASH_KV] = v3_maintenance_hash,
     [V3_CALL_SNAPSHOT] = v3_maintenance_snapshot,
+    [V3_CALL_BACKUP] = v3_backup_download,
     [V3_CALL_MOVE_LEADER] = v3_maintenance_move_leader,
     [V3_CALL_DOWNGRADE] = v3_maintenance_downgrade,
     [V3_CALL_LOCK] = v3_lock,

@@ -97,7 +97,7 @@ void api_backups_drop(struct api_backups *backups, uint32_t instance)
  * in use.
  */
 static struct api_backup *start_backup(struct api_backups *backups, uint32_t instance,
-                                       uint64_t request)
+                                       const struct ms_backup_read *read)
 {
     struct api_backup *backup = find_free(backups);
 
@@ -106,10 +106,12 @@ static struct api_backup *start_backup(struct api_backups *backups, uint32_t ins
                                           ++backups->last_request_id | API_BACKUPS_ID_FLAG,
                                       .instance = instance,
                                       .is_active = true,
-                                      .request = request,
+                                      .request = read->request,
+                                      .format = (enum ms_backup_format)read->format,
                                       .fd = -1,
                                       .stream = backup->stream};
-        backups->request_snapshot(backups->ctx, backup->snapshot_request_id);
+        backups->request_snapshot(backups->ctx, backup->snapshot_request_id,
+                                  backup->format == MS_BACKUP_WITH_LOG);
     }
     return backup;
 }
@@ -142,7 +144,7 @@ static int create_stream(const struct api_backups *backups, struct export_stream
 static void start_stream(struct api_backup *backup)
 {
     if (backup->fd >= 0 && !export_stream_is_busy(backup->stream)) {
-        export_stream_take_file(backup->stream, backup->fd);
+        export_stream_take_file(backup->stream, backup->fd, backup->format == MS_BACKUP_ETCD);
         backup->fd = -1;
         backup->is_streaming = true;
     }
@@ -301,8 +303,11 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
         }
         return MS_OK;
     }
+    if (read.format > MS_BACKUP_WITH_LOG) {
+        return MS_EPROTO;
+    }
     if (backup == NULL && read.offset == 0) {
-        backup = start_backup(backups, instance, read.request);
+        backup = start_backup(backups, instance, &read);
     }
     if (backup == NULL) {
         return send_error(link, &read, read.offset == 0 ? MS_EFULL : MS_ENOENT);

@@ -2,9 +2,10 @@
  * Backups that apids stream to their clients.
  *
  * Each backup starts as a snapshot request (storaged/snapshot/requests.h), which yields an open
- * file. A background thread converts that file to etcd's format (storaged/etcd/export_stream.h),
- * and the apid requests the result one chunk at a time. The apid thus controls the transfer rate.
- * The conversion does not use the engine, so a slow client delays neither writes nor compaction.
+ * file. A background thread reads that file or converts it to etcd's format
+ * (storaged/etcd/export_stream.h), and the apid requests the result one chunk at a time. The apid
+ * thus controls the transfer rate. The conversion does not use the engine, so a slow client delays
+ * neither writes nor compaction.
  */
 #ifndef METASTORE_STORAGED_API_BACKUPS_H
 #define METASTORE_STORAGED_API_BACKUPS_H
@@ -37,6 +38,7 @@ struct api_backup {
     bool chunk_requested; /* true if the apid is waiting for the chunk at `offset` */
     uint64_t request;
     uint64_t offset;
+    enum ms_backup_format format;
     int status; /* any status other than MS_OK is sent to the apid and ends the backup */
     /* the snapshot, while `stream` is still busy with this slot's previous backup; otherwise -1 */
     int fd;
@@ -53,7 +55,7 @@ struct api_backups {
      * Requests a snapshot. The result is delivered through api_backups_taken() or
      * api_backups_failed(), possibly before this callback returns.
      */
-    void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
+    void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id, bool with_log);
     /* Arranges for api_backups_collect() to be called whenever fd is readable. */
     int (*watch)(void *ctx, int fd, struct ms_err *err);
     void *ctx;

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/eventfd.h"
 #include "common/file.h"
@@ -24,6 +25,8 @@
 /* The thread wakes the owner whenever it has produced this many bytes. */
 #define PUBLISH_BYTES (BUFFER_BYTES / 8)
 
+#define READ_BYTES 65536
+
 struct export_stream {
     struct ms_work_thread thread;
     int ready_fd; /* eventfd that becomes readable when more bytes are available */
@@ -35,6 +38,7 @@ struct export_stream {
 
     /* The thread owns the following fields while the stream is busy. */
     int fd;
+    bool to_etcd;
     uint64_t produced_bytes;
     int status;
     struct ms_err err;
@@ -116,11 +120,36 @@ static int convert(struct export_stream *stream)
     return rc;
 }
 
+static int copy(struct export_stream *stream)
+{
+    uint8_t part[READ_BYTES];
+    struct stat st;
+    int rc = MS_OK;
+
+    if (fstat(stream->fd, &st) != 0) {
+        return ms_err_set(&stream->err, MS_EIO, errno, "cannot get the size of the snapshot");
+    }
+    stream->size_bytes = (uint64_t)st.st_size;
+    while (rc == MS_OK && stream->produced_bytes < stream->size_bytes) {
+        const size_t len_bytes = MIN(sizeof(part), stream->size_bytes - stream->produced_bytes);
+        const ssize_t got =
+            ms_file_read_at(stream->fd, part, len_bytes, (off_t)stream->produced_bytes);
+
+        rc = got == (ssize_t)len_bytes ? produce(stream, part, len_bytes, &stream->err)
+                                       : ms_err_set(&stream->err, MS_EIO, got < 0 ? errno : 0,
+                                                    "cannot read all of the snapshot");
+    }
+    if (rc == MS_OK) {
+        publish(stream);
+    }
+    return rc;
+}
+
 static void run(void *ctx)
 {
     struct export_stream *stream = ctx;
 
-    stream->status = convert(stream);
+    stream->status = stream->to_etcd ? convert(stream) : copy(stream);
     /* If the file has been deleted, closing it frees its blocks, which can take long. */
     ms_file_close(stream->fd);
     stream->fd = -1;
@@ -174,10 +203,11 @@ bool export_stream_is_busy(const struct export_stream *stream)
     return stream->thread.busy;
 }
 
-void export_stream_take_file(struct export_stream *stream, int fd)
+void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd)
 {
     assert(!stream->thread.busy);
     stream->fd = fd;
+    stream->to_etcd = to_etcd;
     stream->produced_bytes = 0;
     atomic_store(&stream->published_bytes, 0);
     atomic_store(&stream->consumed_bytes, 0);

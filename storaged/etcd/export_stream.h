@@ -1,6 +1,6 @@
 /*
  * Converts a snapshot file to etcd's format (export.h) on a background thread, while the owner
- * reads the result.
+ * reads the result. The file can also be passed through unchanged.
  *
  * The result is never stored as a whole. It passes through a small buffer, and the thread waits
  * while that buffer is full. A slow reader therefore holds only the snapshot file and the buffer.
@@ -35,8 +35,9 @@ bool export_stream_is_busy(const struct export_stream *stream);
 /*
  * Starts converting the snapshot file `fd`, and discards unread output of the previous conversion.
  * Takes ownership of fd, whose file position nothing else may use. The stream must not be busy.
+ * Unless to_etcd is true, the result is the file itself.
  */
-void export_stream_take_file(struct export_stream *stream, int fd);
+void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd);
 
 /* Makes the running conversion, if any, end soon. */
 void export_stream_cancel(struct export_stream *stream);

@@ -43,7 +43,8 @@ static void take_snapshot(struct client *client, raft_index min_index)
     struct ms_control_take_snapshot message = {
         .request = ++admin->last_request,
         .min_index = min_index,
-        .with_log = client->request.kind == ADMIN_REQUEST_BACKUP && client->request.local};
+        .with_log = client->request.kind == ADMIN_REQUEST_BACKUP && client->request.local,
+        .checks_space = client->request.kind == ADMIN_REQUEST_BACKUP && !client->request.local};
     struct ms_err err = {0};
 
     if (admin->actions.take_snapshot(admin->ctx, &message, &err) != MS_OK) {

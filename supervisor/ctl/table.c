@@ -4,6 +4,7 @@
 
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
+#include "supervisor/ctl/backup/commands.h"
 #include "supervisor/ctl/cluster.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/keys/commands.h"
@@ -109,8 +110,9 @@ const struct ctl_command ctl_commands[] = {
      "print keys, values and leases as JSON lines",
      .run_data = ctl_export},
     {{"import", NULL, 0, 1, "import [FILE | --from URLS]",
-      .options = OPTIONS_DATA | OPTIONS_MIRROR},
+      .options = OPTIONS_DATA | OPTIONS_MIRROR | OPTION(UNCHECKED)},
      "load an export, or migrate from a running etcd",
+     "An export is checked first. Nothing is written if it is invalid or incomplete.\n\n"
      "With --from, copies all keys, leases, users and roles, then follows the source's\n"
      "changes and prints \"equal\" whenever the target has caught up. On SIGINT or\n"
      "SIGTERM, applies the remaining changes, compares every key, enables\n"
@@ -189,16 +191,22 @@ const struct ctl_command ctl_commands[] = {
     {{"snapshot", NULL, 0, 0, "snapshot", .options = OPTIONS_NODE},
      "take a snapshot of this node's state",
      .run = ctl_snapshot},
-    {{"backup", NULL, 1, 1, "backup FILE", .options = OPTIONS_NODE | OPTION(LOCAL)},
-     "write a backup of the current data to a new file",
-     .run = ctl_backup},
+    {{"backup", NULL, 0, 1, "backup FILE|-|--backup-dir DIR",
+      .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) |
+                 OPTION(BACKUP_KEEP) | OPTION(BACKUP_KEY_FILE)},
+     "write and verify a backup of the current data",
+     "FILE must not exist yet, and - is standard output. With --endpoints, the backup\n"
+     "is downloaded, which requires the root role.\n"
+     "  metastorectl backup -e db1:9121,db2:9121 --backup-dir /backups --backup-keep 7\n",
+     .run = ctl_backup,
+     .run_data = ctl_backup_remote},
 
     {{"restore", NULL, 1, ANY, "restore FILE|DIR/N...",
       .options = OPTION(DATA_DIR) | OPTION(ID) | OPTION(CLUSTER) | OPTION(NODE_DIR) | OPTION(NAME) |
                  OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN) |
                  OPTION(STORAGE) | OPTION(RAFT_LOG) | OPTION(TOKEN) | OPTION(MIN_REVISION) |
                  OPTION(KEEP_REVISION) | OPTION(ETCD_WAL_DIR) | OPTION(SHRINK_CLUSTER) |
-                 OPTION(JSON)},
+                 OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "create a new --data-dir from a backup or from etcd",
      "The source may also be the data directory of a surviving member. If several\nsources are "
      "given, the one with the most up-to-date log is used.\n"
@@ -206,7 +214,8 @@ const struct ctl_command ctl_commands[] = {
      "member, is converted. The source is never modified.\n"
      "\nWith --name or an --initial-* option, --data-dir has no subdirectory N.\n",
      .run = ctl_restore},
-    {{"check", NULL, 1, 1, "check DIR|FILE", .options = OPTION(ETCD_WAL_DIR) | OPTION(JSON)},
+    {{"check", NULL, 1, 1, "check DIR|FILE",
+      .options = OPTION(ETCD_WAL_DIR) | OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "check a data directory or backup for corruption",
      .run = ctl_check},
     {{"completion", "bash", 0, 0, "completion bash", .options = 0},

@@ -22,6 +22,26 @@ class Copies(NodeCase):
         self.assertEqual(self.ctl("import", "file"), "imported 301\n")
         self.assertEqual(self.content(), self.content("-e", self.node.url))
 
+    def test_an_export_that_was_cut_short_changes_nothing(self):
+        self.assertEqual(self.ctl("import", stdin=self.ctl("export")), "imported 0\n")
+        self.ctl("import", stdin=as_export([("a", "1"), ("b", "2"), ("c", "3")]))
+        export = self.ctl("export")
+        lines = export.splitlines(keepends=True)
+        self.ctl("del", "--prefix", "a")
+        before = self.ctl("export")
+        for size in (0, 1, *(len("".join(lines[:count])) + extra for count in (1, 2) for extra in (-2, -1, 0, 1)),
+                     len(export) - 1):
+            with open(f"{self.dir}/file", "w") as file:
+                file.write(export[:size])
+            for source in ("file", "-"):
+                self.ctl("import", source, stdin=export[:size], status=FAILED)
+                self.assertIn("nothing was imported", self.stderr)
+        self.ctl("import", stdin=lines[0] + export, status=FAILED)
+        self.assertIn("it has 1 keys instead of 3", self.stderr)
+        self.assertEqual(self.ctl("export"), before)
+        self.assertEqual(self.ctl("import", "--unchecked", stdin=lines[0]), "imported 1\n")
+        self.assertEqual(self.ctl("import", stdin=export + export), "imported 6\n")
+
     def test_import_keeps_the_last_value_of_a_key_and_reports_invalid_lines(self):
         self.ctl("import", stdin=as_export([("k", "1"), ("k", "2")]).strip())
         self.assertEqual(self.raw("get", "k"), "2")

@@ -142,9 +142,9 @@ class Case(unittest.TestCase):
         return [json.loads(line) for line in self.ctl("--json", *args, **options).split("\n")[:-1]]
 
     def content(self, *args):
-        """Returns the exported keys without their revisions and versions."""
-        return [{name: value for name, value in key.items() if not name.endswith(("revision", "version"))}
-                for key in self.json("export", *args)]
+        """Returns the exported keys without their revisions and versions, and without the size of the export."""
+        return [{name: value for name, value in key.items() if not name.endswith(("revision", "version", "_keys"))}
+                for key in self.json("export", *args) if key != {"export_keys": 0}]
 
     def on_terminal(self, *args, **env):
         ours, theirs = pty.openpty()

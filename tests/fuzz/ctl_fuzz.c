@@ -44,17 +44,16 @@ static void read_response(struct bytes encoded)
 static void read_line(struct bytes line)
 {
     char text[LINE_BYTES_MAX / 8];
-    struct record record;
+    struct record_line parsed;
     struct ms_err err;
-    uint64_t ttl_s;
 
     message_unescape(line, text, sizeof(text));
     (void)message_status(line.len_bytes % 17, text, &err);
     assert(quote_is_text(bytes_of(err.text)));
     (void)message_parse_cancel(line, &err);
     assert(quote_is_text(bytes_of(err.text)));
-    if (record_parse(line, &record, &ttl_s, &err) == MS_OK) {
-        record_fini(&record);
+    if (record_parse(line, &parsed, &err) == MS_OK) {
+        record_fini(&parsed.record);
     }
 }
 
@@ -105,14 +104,13 @@ static void round_trip_export(struct bytes input)
 {
     json_t *json = record_to_json(&(struct record){.key = bytes_of("k"), .value = input}, true);
     char *line = json_dumps(json, JSON_COMPACT);
-    struct record decoded;
-    uint64_t ttl_s;
+    struct record_line decoded;
 
-    if (record_parse(bytes_of(line), &decoded, &ttl_s, NULL) != MS_OK ||
-        bytes_compare(input, decoded.value) != 0) {
+    if (record_parse(bytes_of(line), &decoded, NULL) != MS_OK ||
+        bytes_compare(input, decoded.record.value) != 0) {
         abort();
     }
-    record_fini(&decoded);
+    record_fini(&decoded.record);
     free(line);
     json_decref(json);
 }

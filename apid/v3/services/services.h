@@ -39,8 +39,9 @@ rpc_handler v3_cluster_add, v3_cluster_remove, v3_cluster_update, v3_cluster_lis
 rpc_handler v3_maintenance_alarm, v3_maintenance_hash, v3_maintenance_status,
     v3_maintenance_defragment, v3_maintenance_move_leader, v3_maintenance_downgrade;
 
-/* Handler of the Snapshot stream (snapshot.c). */
+/* Handlers of the Snapshot stream and of the Backup service (snapshot.c). */
 rpc_handler v3_maintenance_snapshot;
+rpc_handler v3_backup_download;
 
 /* Handlers of the Auth service (auth.c). */
 rpc_handler v3_auth_authenticate, v3_auth_enable, v3_auth_disable, v3_auth_status, v3_auth_user_add,

@@ -1,7 +1,10 @@
 /*
  * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
  *
- * The file that the client saves is in etcd's own format. The next chunk is read only after
+ * The file that the client saves is in etcd's own format. Backup/Download streams metastore's
+ * format instead, which has all of the state and its own checksums.
+ *
+ * The next chunk is read only after
  * the previous one has been sent, so apid holds only one chunk per client in memory. Any failure
  * ends the stream with an error, so a client cannot mistake a partial snapshot for a complete one.
  */
@@ -83,4 +86,54 @@ void v3_maintenance_snapshot(struct rpc *rpc)
     }
     rpc->on_sent = send_next;
     send_next(rpc);
+}
+
+/* ---- Backup/Download ---- */
+
+static void end_native(struct rpc *rpc)
+{
+    store_end_backup(rpc->v3->store, &rpc->backup);
+}
+
+static void on_native_chunk(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_snapshot_response response = {
+        .remaining_bytes = result->left_bytes,
+        .blob = {.data = result->body, .len_bytes = result->body_bytes},
+    };
+
+    if (result->left_bytes == 0) {
+        rpc_respond(rpc, &response);
+    } else {
+        rpc_send(rpc, &response);
+    }
+}
+
+static void send_next_native(struct rpc *rpc)
+{
+    rpc_read_backup(rpc, on_native_chunk);
+}
+
+static void begin_native(struct rpc *rpc, const struct store_result *result)
+{
+    const struct v3_backup_request *request = rpc->request;
+
+    (void)result;
+    /* This field shares its memory with the read that came before. */
+    rpc->backup =
+        (struct store_backup){.format = request->local ? MS_BACKUP_WITH_LOG : MS_BACKUP_NATIVE};
+    rpc->on_request_end = end_native;
+    rpc->on_sent = send_next_native;
+    send_next_native(rpc);
+}
+
+void v3_backup_download(struct rpc *rpc)
+{
+    const struct v3_backup_request *request = rpc->request;
+
+    if (request->local) {
+        begin_native(rpc, NULL);
+    } else {
+        rpc_read_barrier(rpc, begin_native);
+    }
 }

@@ -19,9 +19,11 @@
 
 #include "common/exit_codes.h"
 #include "common/file.h"
+#include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/admin/verifier.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
@@ -38,6 +40,7 @@ struct check {
     int signal_fd;
     struct offline offline;
     struct progress progress;
+    struct ms_cluster_keys keys; /* From --backup-key-file. */
     struct ms_offline_request request;
     struct ms_offline_response event;
     json_t *nodes;    /* With --json, the results for all nodes. */
@@ -165,6 +168,19 @@ static int check_node_dir(struct check *check, const char *path, struct ms_err *
     return rc;
 }
 
+static int check_encrypted(struct check *check, int fd, struct ms_err *err)
+{
+    const struct backup_monitor monitor = {backup_monitor_show, &check->progress, check->signal_fd};
+    struct verifier verifier = {.name = check->request.file, .monitor = &monitor};
+    int rc;
+
+    progress_begin(&check->progress);
+    rc = verifier_check_file(&verifier, fd, &check->keys, err);
+    progress_end(&check->progress);
+    check->event = verifier.info;
+    return rc;
+}
+
 static int check_backup(struct check *check, const char *path, struct ms_err *err)
 {
     const struct ms_offline_response *event = &check->event;
@@ -178,24 +194,27 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
     }
     (void)snprintf(check->request.file, sizeof(check->request.file), "%s", path);
-    begin_rows(check, path);
-    rc = run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
+    rc = check->keys.count > 0 || backup_is_encrypted(fd)
+             ? check_encrypted(check, fd, &fault)
+             : run_request(check, MS_OFFLINE_CHECK_FILE, fd, &fault);
     (void)close(fd);
+    if (rc != MS_OK && rc != MS_ECORRUPT) {
+        return ms_err_set(err, rc, 0, "%s", fault.text);
+    }
+    begin_rows(check, path);
     if (rc == MS_ECORRUPT) {
         show(check, MS_OFFLINE_CORRUPT, "backup", ".", fault.text);
         return MS_OK;
-    }
-    if (rc != MS_OK) {
-        return ms_err_set(err, rc, 0, "%s", fault.text);
     }
     if (event->last_index > event->index) {
         (void)snprintf(log, sizeof(log), ", and the log to index %" PRIu64, event->last_index);
     }
     (void)snprintf(text, sizeof(text),
                    "index %" PRIu64 ", term %" PRIu64 ", revision %" PRIu64 ", %" PRIu64
-                   " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64,
+                   " keys%s, format %" PRIu32 "%s%s, cluster %016" PRIx64 "%s",
                    event->index, event->term, event->revision, event->keys, log, event->format,
-                   event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id);
+                   event->engine[0] != '\0' ? ", from " : "", event->engine, event->cluster_id,
+                   check->keys.count > 0 ? ", encrypted" : "");
     show(check, MS_OFFLINE_OK, "backup", ".", text);
     return MS_OK;
 }
@@ -289,7 +308,8 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
     if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
     }
-    rc = check_etcd(check, absolute, err);
+    rc =
+        check->keys.count > 0 && S_ISREG(st.st_mode) ? MS_ENOENT : check_etcd(check, absolute, err);
     if (rc != MS_ENOENT) {
         return rc;
     }
@@ -338,6 +358,7 @@ static int run(struct check *check, const char *path, struct ms_err *err)
 
 int ctl_check(const struct arguments *arguments)
 {
+    const char *key_file = arguments->text[OPTION_BACKUP_KEY_FILE];
     struct check *check;
     struct ms_err err = {0};
     bool corrupt;
@@ -355,7 +376,11 @@ int ctl_check(const struct arguments *arguments)
     }
     check->signal_fd = -1;
     check->nodes = json_array();
-    rc = run(check, arguments->operands[0], &err);
+    rc = key_file != NULL ? backup_keys_load(key_file, false, &check->keys, &err) : MS_OK;
+    if (rc == MS_OK) {
+        rc = run(check, arguments->operands[0], &err);
+    }
+    explicit_bzero(&check->keys, sizeof(check->keys));
     corrupt = check->corrupt;
     json_decref(check->findings);
     json_decref(check->nodes);

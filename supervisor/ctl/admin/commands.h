@@ -27,9 +27,6 @@ int ctl_reset_root(const struct arguments *arguments);
 /* Runs `snapshot`: asks the node to take a snapshot and waits for it. */
 int ctl_snapshot(const struct arguments *arguments);
 
-/* Runs `backup`: receives a snapshot from the node and writes it to a new file. */
-int ctl_backup(const struct arguments *arguments);
-
 /* Runs `restore`: creates a data directory from a backup or from a surviving member's directory. */
 int ctl_restore(const struct arguments *arguments);
 

@@ -23,6 +23,7 @@
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "common/identity_file.h"
+#include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/file_owner.h"
 #include "supervisor/ctl/admin/offline.h"
@@ -48,6 +49,7 @@ struct restore {
      */
     struct ms_config config;
     struct source source;
+    struct ms_cluster_keys keys; /* From --backup-key-file. */
     int signal_fd;
     struct offline offline;
     struct progress progress;
@@ -214,7 +216,8 @@ static void warn_if_clock_behind(const struct source *source)
     const time_t limit = (time_t)(ms_clock_wall_ms() / 1000) + CLOCK_SLACK_S;
     struct stat file;
 
-    if ((fstat(source->fd, &file) == 0 && file.st_mtime > limit) ||
+    if (((source->is_decrypted ? stat(source->name, &file) : fstat(source->fd, &file)) == 0 &&
+         file.st_mtime > limit) ||
         (stat("/proc/self/exe", &file) == 0 && file.st_mtime > limit)) {
         (void)fprintf(stderr,
                       "warning: this machine's clock is behind, so revisions from an earlier "
@@ -233,6 +236,8 @@ static int open_source(struct restore *restore, struct ms_err *err)
         .run = run_request,
         .ctx = restore,
         .scratch_dir = scratch_dir,
+        .keys = &restore->keys,
+        .signal_fd = restore->signal_fd,
         .etcd_wal_dir = arguments_has(restore->arguments, OPTION_ETCD_WAL_DIR)
                             ? restore->arguments->text[OPTION_ETCD_WAL_DIR]
                             : NULL};
@@ -450,6 +455,10 @@ static int run(struct restore *restore, struct ms_err *err)
     if (rc == MS_OK) {
         rc = check_empty(restore->config.node_dir, err);
     }
+    if (rc == MS_OK && arguments_has(restore->arguments, OPTION_BACKUP_KEY_FILE)) {
+        rc = backup_keys_load(restore->arguments->text[OPTION_BACKUP_KEY_FILE], false,
+                              &restore->keys, err);
+    }
     if (rc == MS_OK) {
         rc = ctl_signals_open(&restore->signal_fd, err);
     }
@@ -513,6 +522,7 @@ int ctl_restore(const struct arguments *arguments)
     }
     ms_file_close(restore->source.fd);
     ms_file_close(restore->signal_fd);
+    explicit_bzero(&restore->keys, sizeof(restore->keys));
     free(restore);
     if (rc == MS_EUSAGE) {
         return arguments_usage_error(arguments, err.text);

@@ -11,6 +11,9 @@
 #include <unistd.h>
 
 #include "common/file.h"
+#include "supervisor/backup/cipher.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/log_owner.h"
 
@@ -77,21 +80,71 @@ static int convert_etcd(const struct restore_source_env *env, struct ms_offline_
     return rc == MS_OK ? env->run(env->ctx, request, source->fd, &source->info, err) : rc;
 }
 
+struct decryption {
+    const struct restore_source_env *env;
+    int fd; /* The temporary file, or -1 before the first plaintext. */
+    struct progress progress;
+    uint64_t done_bytes;
+    uint64_t total_bytes;
+};
+
+static int on_plaintext(void *ctx, const uint8_t *data, size_t len_bytes, struct ms_err *err)
+{
+    struct decryption *decryption = ctx;
+    const char *dir = decryption->env->scratch_dir;
+
+    if (ctl_signals_pending(decryption->env->signal_fd)) {
+        return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
+    }
+    if (decryption->fd < 0 && open_scratch(dir, &decryption->fd, err) != MS_OK) {
+        return MS_EIO;
+    }
+    if (!ms_file_write_at(decryption->fd, data, len_bytes, (off_t)decryption->done_bytes)) {
+        return ms_err_set(err, MS_EIO, errno, "cannot write the decrypted backup to %s", dir);
+    }
+    decryption->done_bytes += len_bytes;
+    progress_show(&decryption->progress, "decrypting", decryption->done_bytes,
+                  decryption->total_bytes);
+    return MS_OK;
+}
+
+/* Replaces source->fd with a temporary file that holds its plaintext. */
+static int decrypt(const struct restore_source_env *env, struct source *source, struct ms_err *err)
+{
+    struct decryption decryption = {.env = env, .fd = -1};
+    const struct backup_sink sink = {.write = on_plaintext, .ctx = &decryption};
+    struct stat st;
+    int rc;
+
+    if (fstat(source->fd, &st) == 0) {
+        decryption.total_bytes = (uint64_t)st.st_size;
+    }
+    progress_begin(&decryption.progress);
+    rc = backup_decode(source->fd, source->name, env->keys, sink, err);
+    progress_end(&decryption.progress);
+    (void)close(source->fd);
+    source->fd = decryption.fd;
+    source->is_decrypted = true;
+    return rc;
+}
+
 /* Sets source->fd to a backup with the source's data. */
 static int open_backup(const struct restore_source_env *env, struct ms_offline_request *request,
                        struct source *source, struct ms_err *err)
 {
     const char *name = source->name;
     struct stat st;
+    const bool is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
     int rc;
 
     request->work = MS_OFFLINE_RECOGNIZE_ETCD;
-    rc = env->run(env->ctx, request, -1, &source->info, err);
+    rc = env->keys->count > 0 && !is_dir ? MS_ENOENT
+                                         : env->run(env->ctx, request, -1, &source->info, err);
     if (rc != MS_ENOENT) {
         source->is_etcd = true;
         return rc == MS_OK ? convert_etcd(env, request, source, err) : rc;
     }
-    source->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
+    source->is_dir = is_dir;
     if (source->is_dir) {
         return extract(env, request, source, err);
     }
@@ -100,7 +153,8 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
         return errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
                                : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
     }
-    return MS_OK;
+    return env->keys->count > 0 || backup_is_encrypted(source->fd) ? decrypt(env, source, err)
+                                                                   : MS_OK;
 }
 
 /* Opens one backup file or data directory as a restore source, and verifies all of its contents. */

@@ -3,7 +3,7 @@
  *
  * A source is a backup file or the data directory of a stopped node. A data directory is first
  * converted to a backup in an unnamed temporary file. A snapshot, database or data directory of
- * etcd is converted in the same way.
+ * etcd is converted in the same way, and an encrypted backup is decrypted to such a file.
  *
  * Sources are compared by the term and index of their last log entry, as in an election (Raft
  * paper, section 5.4.1). The selected source is the most likely to contain all committed entries.
@@ -15,12 +15,14 @@
 
 #include "common/err.h"
 #include "common/ipc/offline.h"
+#include "common/tls/cluster_key.h"
 
 struct source {
     const char *name; /* Borrowed. */
     int fd;           /* Descriptor of a verified backup, owned by this struct. */
     bool is_dir;      /* True for the data directory of a metastore node. */
     bool is_etcd;
+    bool is_decrypted;
     struct ms_offline_response info;
 };
 
@@ -35,6 +37,8 @@ struct restore_source_env {
     void *ctx;
     const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
     const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
+    const struct ms_cluster_keys *keys; /* If there are any keys, a file must be encrypted. */
+    int signal_fd; /* Decryption is abandoned when this descriptor becomes readable. */
 };
 
 /*

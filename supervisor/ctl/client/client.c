@@ -506,13 +506,12 @@ int client_find_node(struct client *client, struct ms_err *err)
 }
 
 int client_begin_stream(const struct client *client, struct grpc_channel *channel,
-                        enum v3_call_id method, const void *request, struct grpc_call **out,
-                        struct ms_err *err)
+                        enum client_call kind, enum v3_call_id method, const void *request,
+                        struct grpc_call **out, struct ms_err *err)
 {
     const struct connection_wait wait = client_wait(
         client, within(client->options.timeout_ms / client->endpoint_count, client->not_after));
-    const struct grpc_request start =
-        request_of(client, &(struct call){CLIENT_IDEMPOTENT, method, request});
+    const struct grpc_request start = request_of(client, &(struct call){kind, method, request});
     int rc;
 
     grpc_disconnect(channel);

@@ -131,8 +131,8 @@ int client_find_node(struct client *client, struct ms_err *err);
  * responses. The caller must pass *out to grpc_end().
  */
 int client_begin_stream(const struct client *client, struct grpc_channel *channel,
-                        enum v3_call_id method, const void *request, struct grpc_call **out,
-                        struct ms_err *err);
+                        enum client_call kind, enum v3_call_id method, const void *request,
+                        struct grpc_call **out, struct ms_err *err);
 
 /* Returns the limits for waiting until the given time, or until the client is interrupted. */
 struct connection_wait client_wait(const struct client *client, struct ms_instant until);

@@ -194,18 +194,26 @@ static int parse_field(const json_t *object, const struct field *field, struct b
     return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "out of memory");
 }
 
-int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct ms_err *err)
+int record_parse(struct bytes line, struct record_line *out, struct ms_err *err)
 {
     json_error_t error;
     json_t *object =
         json_loadb(line.data, line.len_bytes, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
     const json_t *lease = json_object_get(object, "lease");
     const json_int_t ttl = json_integer_value(json_object_get(object, "ttl"));
+    const json_t *count = json_object_get(object, RECORD_EXPORT_KEYS);
+    const json_int_t export_keys = json_is_integer(count) ? json_integer_value(count) : -1;
+    const bool starts_export = count != NULL;
     struct record record = {.lease = 0};
     int rc;
 
     if (object == NULL) {
         return message_quote(bytes_of(error.text), MS_EINVAL, err);
+    }
+    if (export_keys == 0 && json_object_size(object) == 1) {
+        json_decref(object);
+        *out = (struct record_line){.starts_export = true};
+        return MS_OK;
     }
     rc = parse_field(object, &key_field, &record.key, err);
     if (rc == MS_OK) {
@@ -213,6 +221,9 @@ int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct 
     }
     if (rc == MS_OK && record.key.len_bytes == 0) {
         rc = ms_err_set(err, MS_EINVAL, 0, "the key is empty");
+    }
+    if (rc == MS_OK && starts_export && export_keys <= 0) {
+        rc = ms_err_set(err, MS_EINVAL, 0, "\"" RECORD_EXPORT_KEYS "\" must be a positive number");
     }
     if (rc == MS_OK && (lease != NULL || ttl != 0) &&
         (ttl <= 0 || !record_lease_parse(bytes_of(json_string_value(lease)), &record.lease))) {
@@ -225,8 +236,10 @@ int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct 
         record_fini(&record);
         return rc;
     }
-    *out = record;
-    *ttl_s = (uint64_t)ttl;
+    *out = (struct record_line){.record = record,
+                                .ttl_s = (uint64_t)ttl,
+                                .starts_export = starts_export,
+                                .export_keys = starts_export ? (uint64_t)export_keys : 0};
     return MS_OK;
 }
 

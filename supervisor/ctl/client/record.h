@@ -58,12 +58,23 @@ void records_fini(struct records *records);
 /* Returns the record in the user-facing JSON format, or NULL if out of memory. */
 json_t *record_to_json(const struct record *record, bool with_value);
 
+/* The field in the first line of an export that holds the number of keys in the export. */
+#define RECORD_EXPORT_KEYS "export_keys"
+
+/* One line of an export. */
+struct record_line {
+    struct record record; /* Has an empty key only in the single line of an empty export. */
+    uint64_t ttl_s;
+    bool starts_export; /* True if the line has the field RECORD_EXPORT_KEYS. */
+    uint64_t export_keys;
+};
+
 /*
  * Parses one line written by `metastorectl export`. The line has a key, a value, and optionally a
- * lease with its "ttl". On MS_OK, the caller must free *out with record_fini(). Returns MS_EINVAL
- * if the line is invalid.
+ * lease with its "ttl". On MS_OK, the caller must free out->record with record_fini(). Returns
+ * MS_EINVAL if the line is invalid.
  */
-int record_parse(struct bytes line, struct record *out, uint64_t *ttl_s, struct ms_err *err);
+int record_parse(struct bytes line, struct record_line *out, struct ms_err *err);
 
 /* Frees the record's key and value. */
 void record_fini(struct record *record);

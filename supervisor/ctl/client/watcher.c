@@ -59,8 +59,8 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
 
         create.create_request->start_revision = (int64_t)watcher->next_revision;
         create.create_request->progress_notify = true;
-        rc = client_begin_stream(watcher->client, watcher->channel, V3_CALL_WATCH, &create,
-                                 &watcher->call, err);
+        rc = client_begin_stream(watcher->client, watcher->channel, CLIENT_IDEMPOTENT,
+                                 V3_CALL_WATCH, &create, &watcher->call, err);
     }
     message_fini(&keys);
     return rc == MS_OK && watcher->request_progress ? grpc_send(watcher->call, &ask, err) : rc;

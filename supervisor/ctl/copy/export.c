@@ -1,7 +1,9 @@
 /*
  * The command `metastorectl export`. Prints one line per key in the format of record.h. All keys
- * are read at the same revision.
+ * are read at the same revision. The first line also holds the number of keys, so that an import
+ * can tell whether the export is complete.
  */
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "supervisor/ctl/client/lease.h"
@@ -11,10 +13,10 @@
 
 /*
  * Prints one record. *last caches the most recent lease lookup, because consecutive keys often
- * share a lease.
+ * share a lease. export_keys is 0 for all records but the first.
  */
 static int export_record(struct command_context *ctx, const struct record *record,
-                         struct client_lease *last, struct ms_err *err)
+                         uint64_t export_keys, struct client_lease *last, struct ms_err *err)
 {
     json_t *line;
 
@@ -34,6 +36,9 @@ static int export_record(struct command_context *ctx, const struct record *recor
          */
         line = message_with(line, "ttl", message_number(MAX(last->ttl_s, 1)));
     }
+    if (export_keys != 0) {
+        line = message_with(line, RECORD_EXPORT_KEYS, message_number(export_keys));
+    }
     output_json(&ctx->output, line);
     return output_check(&ctx->output, err);
 }
@@ -42,20 +47,28 @@ int ctl_export(struct command_context *ctx, struct ms_err *err)
 {
     struct client_lease last = {0};
     struct scan scan;
+    uint64_t count = 0;
     int rc = MS_OK;
 
     scan_init(&scan, &ctx->client, command_context_range(ctx, true));
-    for (uint64_t count = 1; rc == MS_OK; count++) {
+    while (rc == MS_OK) {
         const struct record *record = NULL;
 
         rc = scan_next(&scan, &record, err);
         if (record == NULL) {
             break;
         }
-        rc = export_record(ctx, record, &last, err);
+        rc = export_record(ctx, record, ++count == 1 ? scan.total : 0, &last, err);
         if (!ctx->output.is_terminal) {
             progress_show_keys(&ctx->progress, "exporting", count, scan.total);
         }
+    }
+    if (rc == MS_OK && count != scan.total) {
+        rc =
+            ms_err_set(err, MS_EPROTO, 0, "the server announced %" PRIu64 " keys but sent %" PRIu64,
+                       scan.total, count);
+    } else if (rc == MS_OK && count == 0) {
+        output_json(&ctx->output, json_pack("{si}", RECORD_EXPORT_KEYS, 0));
     }
     scan_fini(&scan);
     return rc;

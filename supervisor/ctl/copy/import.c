@@ -1,48 +1,109 @@
 /*
- * The command `metastorectl import`, for files written by `export`. Only one line and one batch are
- * in memory at a time, so the input can be a pipe and can have any size.
+ * The command `metastorectl import`, for files written by `export`. The input is read twice: first
+ * to check all of it, and then to write it. A pipe is copied to a temporary file for this purpose.
+ * Only one line and one batch are in memory at a time, so the input can have any size.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/file.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/lease_mirror.h"
 
+/* Up to this size, the copy of a pipe stays in memory and needs no writable directory. */
+#define SPOOL_MEMORY_BYTES ((off_t)16 << 20)
+#define COPY_BYTES         65536
+
+#define INCOMPLETE_ADVICE "; export again, or pass --unchecked if the file was edited on purpose"
+
+/* One pass over the input. */
 struct import {
     struct command_context *ctx;
+    bool writes; /* False while the input is only checked. */
     struct batch batch;
     struct lease_mirror leases;
     uint64_t line_number;
+    uint64_t keys;
+    /* The input may be several concatenated exports. These fields describe the current one. */
+    bool is_in_export;
+    uint64_t export_keys;
+    uint64_t keys_before_export;
 };
 
-static int import_line(struct import *import, struct bytes line, struct ms_err *err)
+static bool is_checked(const struct command_context *ctx)
 {
-    struct record record;
-    struct ms_err why;
-    uint64_t ttl_s;
-    int rc;
+    return !arguments_has(ctx->arguments, OPTION_UNCHECKED);
+}
 
-    import->line_number++;
-    if (line.len_bytes == 0) {
+static int end_export(const struct import *import, struct ms_err *err)
+{
+    const uint64_t found = import->keys - import->keys_before_export;
+
+    if (!is_checked(import->ctx) || !import->is_in_export || found == import->export_keys) {
         return MS_OK;
     }
-    if (record_parse(line, &record, &ttl_s, &why) != MS_OK) {
-        return ms_err_set(err, why.status, 0, "line %" PRIu64 ": %s", import->line_number,
-                          why.text);
-    }
-    rc = lease_mirror_ensure(&import->leases,
-                             (struct client_lease){.id = record.lease, .ttl_s = ttl_s}, err);
+    return ms_err_set(
+        err, MS_EINVAL, 0,
+        "the export %s: it has %" PRIu64 " keys instead of %" PRIu64 INCOMPLETE_ADVICE,
+        found < import->export_keys ? "is incomplete" : "was edited", found, import->export_keys);
+}
+
+static int write_record(struct import *import, const struct record_line *line, struct ms_err *err)
+{
+    const struct client_lease lease = {.id = line->record.lease, .ttl_s = line->ttl_s};
+    int rc = lease_mirror_ensure(&import->leases, lease, err);
+
     if (rc == MS_OK) {
-        rc = batch_add(&import->batch, &record, err);
+        rc = batch_add(&import->batch, &line->record, err);
     }
-    record_fini(&record);
-    progress_show_keys(&import->ctx->progress, "importing", import->batch.written, 0);
     return rc == MS_OK ? lease_mirror_renew(&import->leases, err) : rc;
+}
+
+static int import_line(struct import *import, struct bytes text, bool has_newline,
+                       struct ms_err *err)
+{
+    struct record_line line;
+    struct ms_err why;
+    int rc = MS_OK;
+
+    import->line_number++;
+    if (text.len_bytes == 0) {
+        return MS_OK;
+    }
+    if (record_parse(text, &line, &why) != MS_OK) {
+        return ms_err_set(err, why.status, 0, "line %" PRIu64 "%s: %s", import->line_number,
+                          has_newline ? "" : " is invalid or incomplete", why.text);
+    }
+    if (line.starts_export) {
+        rc = end_export(import, err);
+        import->is_in_export = true;
+        import->export_keys = line.export_keys;
+        import->keys_before_export = import->keys;
+    }
+    if (rc == MS_OK && !has_newline && import->is_in_export && is_checked(import->ctx)) {
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "the export is incomplete: line %" PRIu64
+                        " does not end with a newline" INCOMPLETE_ADVICE,
+                        import->line_number);
+    }
+    if (rc == MS_OK && line.record.key.len_bytes > 0) {
+        import->keys++;
+        rc = import->writes ? write_record(import, &line, err) : MS_OK;
+    }
+    record_fini(&line.record);
+    progress_show_keys(&import->ctx->progress, import->writes ? "importing" : "checking",
+                       import->writes ? import->batch.written : import->keys, 0);
+    return rc;
 }
 
 static int import_lines(struct import *import, int fd, struct ms_err *err)
@@ -54,20 +115,104 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
     while (rc == MS_OK && !is_at_end) {
         struct bytes line;
 
-        rc = buffer_take_line(&input, &line) ? import_line(import, line, err)
+        rc = buffer_take_line(&input, &line) ? import_line(import, line, true, err)
                                              : buffer_read(&input, fd, &is_at_end, err);
     }
     if (rc == MS_OK) {
-        rc = import_line(import, buffer_take_rest(&input), err);
+        rc = import_line(import, buffer_take_rest(&input), false, err);
     }
     buffer_fini(&input);
-    return rc == MS_OK ? batch_flush(&import->batch, err) : rc;
+    if (rc == MS_OK) {
+        rc = end_export(import, err);
+    }
+    if (rc == MS_OK && import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "the input is empty, which a complete export never is; export again");
+    }
+    return rc == MS_OK && import->writes ? batch_flush(&import->batch, err) : rc;
 }
 
-static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
+/* ---- copying a pipe -------------------------------------------------------------------------- */
+
+/* Appends the rest of `from` to `to`, but stops once *size_bytes has reached limit_bytes. */
+static int copy(int from, int to, off_t *size_bytes, off_t limit_bytes, struct ms_err *err)
+{
+    char data[COPY_BYTES];
+    ssize_t got = COPY_BYTES;
+
+    while (got == COPY_BYTES && *size_bytes < limit_bytes) {
+        got = ms_file_read(from, data, sizeof(data));
+        if (got < 0) {
+            return ms_err_set(err, MS_EIO, errno, "cannot read the input");
+        }
+        if (!ms_file_write_at(to, data, (size_t)got, *size_bytes)) {
+            return ms_err_set(err, MS_EIO, errno,
+                              "cannot write a temporary copy of the input (set TMPDIR)");
+        }
+        *size_bytes += got;
+    }
+    return MS_OK;
+}
+
+/* Replaces the file *fd with an unnamed copy on disk. */
+static int move_to_disk(int *fd, struct ms_err *err)
+{
+    const char *variable = getenv("TMPDIR");
+    const char *dir = variable != NULL && variable[0] != '\0' ? variable : "/var/tmp";
+    char path[PATH_MAX];
+    off_t size_bytes = 0;
+    int disk_fd;
+    int rc;
+
+    (void)snprintf(path, sizeof(path), "%s/.import-XXXXXX", dir);
+    disk_fd = mkostemp(path, O_CLOEXEC);
+    if (disk_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
+    }
+    (void)unlink(path);
+    rc = copy(*fd, disk_fd, &size_bytes, INT64_MAX, err);
+    (void)close(*fd);
+    *fd = disk_fd;
+    return rc;
+}
+
+/* Copies all input to a new temporary file. The caller must close *out, even after an error. */
+static int spool(int fd, int *out, struct ms_err *err)
+{
+    off_t size_bytes = 0;
+    int rc;
+
+    *out = memfd_create("import", MFD_CLOEXEC);
+    if (*out < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot create a temporary copy of the input");
+    }
+    rc = copy(fd, *out, &size_bytes, SPOOL_MEMORY_BYTES, err);
+    if (rc != MS_OK || size_bytes < SPOOL_MEMORY_BYTES) {
+        return rc;
+    }
+    rc = move_to_disk(out, err);
+    return rc == MS_OK ? copy(fd, *out, &size_bytes, INT64_MAX, err) : rc;
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+/* Checks the rest of the regular file `fd`, and restores its position. */
+static int check_file(struct command_context *ctx, int fd, struct ms_err *err)
+{
+    struct import import = {.ctx = ctx};
+    const off_t start = lseek(fd, 0, SEEK_CUR);
+    const int rc = import_lines(&import, fd, err);
+
+    return rc == MS_OK && lseek(fd, start, SEEK_SET) < 0
+               ? ms_err_set(err, MS_EIO, errno, "cannot read the input again")
+               : rc;
+}
+
+static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct import import = {
-        .ctx = ctx, .batch.client = &ctx->client, .leases.target = &ctx->client};
+        .ctx = ctx, .writes = true, .batch.client = &ctx->client, .leases.target = &ctx->client};
     struct ms_err why;
     const int rc = import_lines(&import, fd, &why);
     const uint64_t count = import.batch.written;
@@ -83,6 +228,29 @@ static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
     return MS_OK;
 }
 
+static int import_from(struct command_context *ctx, int fd, struct ms_err *err)
+{
+    struct ms_err why;
+    struct stat st;
+    int copy_fd = -1;
+    int rc = MS_OK;
+
+    if (!is_checked(ctx)) {
+        return write_all(ctx, fd, err);
+    }
+    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
+        rc = spool(fd, &copy_fd, &why);
+        fd = copy_fd;
+    }
+    if (rc == MS_OK) {
+        rc = check_file(ctx, fd, &why);
+    }
+    rc = rc == MS_OK ? write_all(ctx, fd, err)
+                     : ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
+    ms_file_close(copy_fd);
+    return rc;
+}
+
 int ctl_import(struct command_context *ctx, struct ms_err *err)
 {
     const char *path = ctx->arguments->operands[0];
@@ -90,7 +258,8 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
     int rc;
 
     if (path == NULL && arguments_has(ctx->arguments, OPTION_FROM)) {
-        return ctl_migrate(ctx, err);
+        rc = arguments_forbid(ctx->arguments, OPTION(UNCHECKED), "--from", err);
+        return rc == MS_OK ? ctl_migrate(ctx, err) : rc;
     }
     rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "a file import", err);
     if (rc != MS_OK) {

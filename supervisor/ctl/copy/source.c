@@ -4,14 +4,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
 #include "common/file.h"
-
-/*
- * A server may have to write a whole snapshot before it sends the first byte. The wait for that
- * byte may therefore take this many times the timeout of a request.
- */
-#define SNAPSHOT_START_TIMEOUTS 30
+#include "supervisor/ctl/client/download.h"
 
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
 {
@@ -98,67 +92,30 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
     return rc == MS_EVERSION ? MS_OK : rc;
 }
 
-struct download {
-    struct grpc_call *call;
+struct saving {
     int fd;
     uint64_t done_bytes;
-    uint64_t total_bytes;
-    struct ms_instant give_up_at;
+    copy_progress_fn *on_progress;
+    void *ctx;
 };
 
-/* Waits briefly for the next part of the snapshot, and writes the part if it has arrived. */
-static int save_part(const struct client *client, struct download *download, struct ms_err *err)
+static int save_part(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err)
 {
-    const struct connection_wait wait =
-        client_wait(client, ms_clock_add_ms(ms_clock_now(), CONNECTION_TICK_MS));
-    struct message message = {0};
-    struct bytes encoded;
-    int rc = grpc_receive(download->call, &wait, &encoded, err);
+    struct saving *saving = ctx;
 
-    if (rc == MS_EAGAIN) {
-        return client_has_passed(download->give_up_at)
-                   ? ms_err_set(err, MS_EUNAVAILABLE, 0, "timed out waiting for the snapshot")
-                   : MS_OK;
+    if (!ms_file_write_at(saving->fd, part.data, part.len_bytes, (off_t)saving->done_bytes)) {
+        return ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
     }
-    if (rc == MS_OK) {
-        rc = message_decode(&message, &v3_snapshot_response_type, encoded, err);
-    }
-    if (rc == MS_OK) {
-        const struct v3_snapshot_response *part = message.fields;
-        const struct bytes blob = bytes_of_span(part->blob);
-
-        if (!ms_file_write_at(download->fd, blob.data, blob.len_bytes,
-                              (off_t)download->done_bytes)) {
-            rc = ms_err_set(err, MS_EIO, errno, "cannot write the temporary file (set TMPDIR)");
-        }
-        download->done_bytes += blob.len_bytes;
-        download->total_bytes = download->done_bytes + part->remaining_bytes;
-        download->give_up_at = ms_clock_add_ms(ms_clock_now(), client->options.timeout_ms);
-    }
-    message_fini(&message);
-    return grpc_is_complete(download->call) && rc == MS_EUNAVAILABLE ? MS_OK : rc;
+    saving->done_bytes += part.len_bytes;
+    return saving->on_progress(saving->ctx, saving->done_bytes, total_bytes, err);
 }
 
 int copy_source_save_snapshot(const struct copy_source *source, int fd,
                               copy_progress_fn *on_progress, void *ctx, struct ms_err *err)
 {
-    const struct client *client = source->client;
-    const uint64_t start_ms = MIN(client->options.timeout_ms, UINT32_MAX) * SNAPSHOT_START_TIMEOUTS;
-    struct download download = {.fd = fd, .give_up_at = ms_clock_add_ms(ms_clock_now(), start_ms)};
+    struct saving saving = {.fd = fd, .on_progress = on_progress, .ctx = ctx};
     const struct v3_snapshot_request request = {};
-    struct grpc_channel *channel = NULL;
-    int rc = grpc_channel_create(&client->options.tls, &channel, err);
 
-    if (rc == MS_OK) {
-        rc = client_begin_stream(client, channel, V3_CALL_SNAPSHOT, &request, &download.call, err);
-    }
-    while (rc == MS_OK && !grpc_is_complete(download.call)) {
-        rc = save_part(client, &download, err);
-        if (rc == MS_OK) {
-            rc = on_progress(ctx, download.done_bytes, download.total_bytes, err);
-        }
-    }
-    grpc_end(download.call);
-    grpc_channel_destroy(channel);
-    return rc;
+    return client_download(source->client, CLIENT_IDEMPOTENT, V3_CALL_SNAPSHOT, &request, save_part,
+                           &saving, err);
 }

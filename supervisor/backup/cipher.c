@@ -1,0 +1,354 @@
+#include "supervisor/backup/cipher.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/file.h"
+#include "common/le.h"
+
+#define MAGIC       "MSCRYPT\n"
+#define MAGIC_BYTES 8
+#define FORMAT      1
+
+/* Offsets in the header. */
+#define FORMAT_AT    8
+#define STREAM_AT    12
+#define KEY_CHECK_AT 36
+#define CHECKSUM_AT  52
+
+#define HASH_BYTES     16
+#define TAG_FINAL      crypto_secretstream_xchacha20poly1305_TAG_FINAL
+#define OVERHEAD_BYTES (BACKUP_MESSAGE_BYTES - BACKUP_CHUNK_BYTES)
+
+/* Larger than any valid key file. */
+#define KEY_FILE_BYTES_MAX 4096
+
+_Static_assert(KEY_CHECK_AT - STREAM_AT == crypto_secretstream_xchacha20poly1305_HEADERBYTES &&
+                   CHECKSUM_AT + HASH_BYTES == BACKUP_HEADER_BYTES &&
+                   MS_CLUSTER_KEY_BYTES == crypto_kdf_KEYBYTES,
+               "the header layout must match libsodium's sizes");
+
+enum subkey {
+    SUBKEY_STREAM = 1,
+    SUBKEY_CHECK = 2,
+};
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+int backup_keys_load(const char *path, bool is_for_writing, struct ms_cluster_keys *out,
+                     struct ms_err *err)
+{
+    uint8_t text[KEY_FILE_BYTES_MAX];
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    const ssize_t got = fd < 0 ? -1 : ms_file_read(fd, text, sizeof(text));
+    int rc = MS_OK;
+
+    if (got < 0) {
+        rc = ms_err_set(err, MS_EIO, errno, "cannot read backup key file %s", path);
+    } else if (is_for_writing && ms_cluster_key_check_mode(fd, path, NULL) != MS_OK) {
+        rc = ms_err_set(err, MS_EPERM, 0,
+                        "backup key file %s is accessible to other users; run chmod 600 on it",
+                        path);
+    } else if (got == KEY_FILE_BYTES_MAX ||
+               ms_cluster_key_parse(text, (size_t)got, path, out, NULL) != MS_OK) {
+        rc = ms_err_set(err, MS_EINVAL, 0,
+                        "backup key file %s must contain exactly %d bytes, or up to %d lines of "
+                        "%d hex digits; create a key with \"openssl rand -hex 32\"",
+                        path, MS_CLUSTER_KEY_BYTES, MS_CLUSTER_KEYS_MAX, 2 * MS_CLUSTER_KEY_BYTES);
+    }
+    explicit_bzero(text, sizeof(text));
+    ms_file_close(fd);
+    return rc;
+}
+
+static int init_library(struct ms_err *err)
+{
+    return sodium_init() >= 0 ? MS_OK : ms_err_set(err, MS_EIO, 0, "cannot initialize libsodium");
+}
+
+/* The libsodium functions below can fail only if a length is invalid. */
+static void derive(const uint8_t *key, enum subkey id, uint8_t dst[static MS_CLUSTER_KEY_BYTES])
+{
+    (void)crypto_kdf_derive_from_key(dst, MS_CLUSTER_KEY_BYTES, id, "msbackup", key);
+}
+
+static void compute_key_check(const uint8_t *header, const uint8_t *key,
+                              uint8_t dst[static HASH_BYTES])
+{
+    uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+
+    derive(key, SUBKEY_CHECK, subkey);
+    (void)crypto_generichash(dst, HASH_BYTES, header, KEY_CHECK_AT, subkey, sizeof(subkey));
+    explicit_bzero(subkey, sizeof(subkey));
+}
+
+static void compute_checksum(const uint8_t *header, uint8_t dst[static HASH_BYTES])
+{
+    (void)crypto_generichash(dst, HASH_BYTES, header, CHECKSUM_AT, NULL, 0);
+}
+
+/* ---- encrypting ------------------------------------------------------------------------------ */
+
+int backup_encoder_init(struct backup_encoder *encoder, const struct ms_cluster_keys *keys,
+                        struct backup_sink sink, struct ms_err *err)
+{
+    uint8_t *header = encoder->header;
+    uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+
+    memset(encoder, 0, sizeof(*encoder));
+    encoder->sink = sink;
+    encoder->is_encrypted = keys->count > 0;
+    if (!encoder->is_encrypted) {
+        return MS_OK;
+    }
+    if (init_library(err) != MS_OK) {
+        return MS_EIO;
+    }
+    memcpy(header, MAGIC, MAGIC_BYTES);
+    ms_le_put_u32(header + FORMAT_AT, FORMAT);
+    derive(keys->keys[0], SUBKEY_STREAM, subkey);
+    (void)crypto_secretstream_xchacha20poly1305_init_push(&encoder->state, header + STREAM_AT,
+                                                          subkey);
+    explicit_bzero(subkey, sizeof(subkey));
+    compute_key_check(header, keys->keys[0], header + KEY_CHECK_AT);
+    compute_checksum(header, header + CHECKSUM_AT);
+    return MS_OK;
+}
+
+uint64_t backup_encoder_size_bytes(const struct backup_encoder *encoder, uint64_t plain_bytes)
+{
+    const uint64_t messages = (plain_bytes + BACKUP_CHUNK_BYTES - 1) / BACKUP_CHUNK_BYTES;
+
+    return encoder->is_encrypted ? BACKUP_HEADER_BYTES + plain_bytes + messages * OVERHEAD_BYTES
+                                 : plain_bytes;
+}
+
+static int flush(struct backup_encoder *encoder, uint8_t tag, struct ms_err *err)
+{
+    const struct backup_sink *sink = &encoder->sink;
+    const size_t len_bytes = encoder->used_bytes;
+
+    encoder->used_bytes = 0;
+    if (!encoder->is_encrypted) {
+        return sink->write(sink->ctx, encoder->plain, len_bytes, err);
+    }
+    if (!encoder->has_written_header) {
+        const int rc = sink->write(sink->ctx, encoder->header, BACKUP_HEADER_BYTES, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+        encoder->has_written_header = true;
+    }
+    (void)crypto_secretstream_xchacha20poly1305_push(&encoder->state, encoder->message, NULL,
+                                                     encoder->plain, len_bytes, encoder->header,
+                                                     BACKUP_HEADER_BYTES, tag);
+    return sink->write(sink->ctx, encoder->message, len_bytes + OVERHEAD_BYTES, err);
+}
+
+int backup_encoder_write(struct backup_encoder *encoder, const uint8_t *data, size_t len_bytes,
+                         struct ms_err *err)
+{
+    int rc = MS_OK;
+
+    while (rc == MS_OK && len_bytes > 0) {
+        const size_t part_bytes = MIN(len_bytes, BACKUP_CHUNK_BYTES - encoder->used_bytes);
+
+        memcpy(encoder->plain + encoder->used_bytes, data, part_bytes);
+        encoder->used_bytes += part_bytes;
+        data += part_bytes;
+        len_bytes -= part_bytes;
+        if (len_bytes > 0) {
+            rc = flush(encoder, crypto_secretstream_xchacha20poly1305_TAG_MESSAGE, err);
+        }
+    }
+    return rc;
+}
+
+int backup_encoder_finish(struct backup_encoder *encoder, struct ms_err *err)
+{
+    return flush(encoder, TAG_FINAL, err);
+}
+
+/* ---- decrypting ------------------------------------------------------------------------------ */
+
+struct decoder {
+    int fd;
+    const char *name;
+    struct backup_sink sink;
+    uint64_t offset;
+    crypto_secretstream_xchacha20poly1305_state state;
+    uint8_t header[BACKUP_HEADER_BYTES];
+    uint8_t plain[BACKUP_CHUNK_BYTES];
+    uint8_t message[BACKUP_MESSAGE_BYTES];
+};
+
+bool backup_is_encrypted(int fd)
+{
+    char magic[MAGIC_BYTES];
+
+    return ms_file_read_at(fd, magic, sizeof(magic), 0) == MAGIC_BYTES &&
+           memcmp(magic, MAGIC, MAGIC_BYTES) == 0;
+}
+
+/* Reads the next *len_bytes bytes, or fewer at the end of the file, and updates *len_bytes. */
+static int read_next(struct decoder *decoder, uint8_t *dst, size_t *len_bytes, struct ms_err *err)
+{
+    const ssize_t got = ms_file_read_at(decoder->fd, dst, *len_bytes, (off_t)decoder->offset);
+
+    if (got < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot read %s", decoder->name);
+    }
+    *len_bytes = (size_t)got;
+    decoder->offset += *len_bytes;
+    return MS_OK;
+}
+
+static int copy_plaintext(struct decoder *decoder, struct ms_err *err)
+{
+    size_t len_bytes = sizeof(decoder->plain);
+    int rc = MS_OK;
+
+    while (rc == MS_OK && len_bytes == sizeof(decoder->plain)) {
+        rc = read_next(decoder, decoder->plain, &len_bytes, err);
+        if (rc == MS_OK) {
+            rc = decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes, err);
+        }
+    }
+    return rc;
+}
+
+static int select_key(struct decoder *decoder, const struct ms_cluster_keys *keys,
+                      struct ms_err *err)
+{
+    for (size_t i = 0; i < keys->count; i++) {
+        uint8_t check[HASH_BYTES];
+        uint8_t subkey[MS_CLUSTER_KEY_BYTES];
+
+        compute_key_check(decoder->header, keys->keys[i], check);
+        if (sodium_memcmp(check, decoder->header + KEY_CHECK_AT, HASH_BYTES) == 0) {
+            derive(keys->keys[i], SUBKEY_STREAM, subkey);
+            (void)crypto_secretstream_xchacha20poly1305_init_pull(
+                &decoder->state, decoder->header + STREAM_AT, subkey);
+            explicit_bzero(subkey, sizeof(subkey));
+            return MS_OK;
+        }
+    }
+    return ms_err_set(err, MS_EPERM, 0,
+                      "wrong backup key: %s was encrypted with another key; pass that key with "
+                      "--backup-key-file",
+                      decoder->name);
+}
+
+static int read_header(struct decoder *decoder, struct ms_err *err)
+{
+    const uint8_t *header = decoder->header;
+    size_t len_bytes = BACKUP_HEADER_BYTES;
+    uint8_t checksum[HASH_BYTES];
+    const int rc = read_next(decoder, decoder->header, &len_bytes, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    compute_checksum(header, checksum);
+    if (len_bytes < BACKUP_HEADER_BYTES ||
+        memcmp(checksum, header + CHECKSUM_AT, HASH_BYTES) != 0) {
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "encrypted backup %s is corrupt or truncated: its header is invalid",
+                          decoder->name);
+    }
+    if (ms_le_get_u32(header + FORMAT_AT) != FORMAT) {
+        return ms_err_set(err, MS_EVERSION, 0,
+                          "encrypted backup %s has format %" PRIu32
+                          "; use a later release of metastore",
+                          decoder->name, ms_le_get_u32(header + FORMAT_AT));
+    }
+    return MS_OK;
+}
+
+static int reject_message(const struct decoder *decoder, uint64_t offset, struct ms_err *err)
+{
+    return ms_err_set(err, MS_ECORRUPT, 0,
+                      "encrypted backup %s is corrupt or truncated: the data at byte %" PRIu64
+                      " is missing or was modified",
+                      decoder->name, offset);
+}
+
+static int decrypt_messages(struct decoder *decoder, struct ms_err *err)
+{
+    size_t len_bytes = 0;
+    uint8_t tag = 0;
+    int rc = MS_OK;
+
+    while (rc == MS_OK && tag != TAG_FINAL) {
+        const uint64_t offset = decoder->offset;
+
+        len_bytes = sizeof(decoder->message);
+        rc = read_next(decoder, decoder->message, &len_bytes, err);
+        if (rc != MS_OK) {
+            return rc;
+        }
+        if (crypto_secretstream_xchacha20poly1305_pull(&decoder->state, decoder->plain, NULL, &tag,
+                                                       decoder->message, len_bytes, decoder->header,
+                                                       BACKUP_HEADER_BYTES) != 0) {
+            return reject_message(decoder, offset, err);
+        }
+        rc =
+            decoder->sink.write(decoder->sink.ctx, decoder->plain, len_bytes - OVERHEAD_BYTES, err);
+    }
+    len_bytes = 1;
+    if (rc == MS_OK) {
+        rc = read_next(decoder, decoder->message, &len_bytes, err);
+    }
+    return rc == MS_OK && len_bytes != 0 ? reject_message(decoder, decoder->offset - 1, err) : rc;
+}
+
+static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, struct ms_err *err)
+{
+    const bool is_encrypted = backup_is_encrypted(decoder->fd);
+    int rc;
+
+    if (keys->count == 0) {
+        return is_encrypted ? ms_err_set(err, MS_EPERM, 0,
+                                         "%s is encrypted; pass its key with --backup-key-file",
+                                         decoder->name)
+                            : copy_plaintext(decoder, err);
+    }
+    /* Otherwise an attacker without the key could replace the backup with an unencrypted one. */
+    if (!is_encrypted) {
+        return ms_err_set(err, MS_EPERM, 0,
+                          "%s is not encrypted, or its first bytes are corrupt; omit "
+                          "--backup-key-file if you expect an unencrypted backup",
+                          decoder->name);
+    }
+    rc = init_library(err);
+    if (rc == MS_OK) {
+        rc = read_header(decoder, err);
+    }
+    if (rc == MS_OK) {
+        rc = select_key(decoder, keys, err);
+    }
+    return rc == MS_OK ? decrypt_messages(decoder, err) : rc;
+}
+
+int backup_decode(int fd, const char *name, const struct ms_cluster_keys *keys,
+                  struct backup_sink sink, struct ms_err *err)
+{
+    struct decoder *decoder = calloc(1, sizeof(*decoder));
+    int rc;
+
+    if (decoder == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate a buffer to read %s", name);
+    }
+    decoder->fd = fd;
+    decoder->name = name;
+    decoder->sink = sink;
+    rc = decode(decoder, keys, err);
+    explicit_bzero(decoder, sizeof(*decoder));
+    free(decoder);
+    return rc;
+}

@@ -1,0 +1,64 @@
+/*
+ * Names, finds and deletes the backups in a --backup-dir. A backup is named
+ *
+ *   metastore-CLUSTER-SOURCE-SEQUENCE-TIME-rREVISION.backup
+ *
+ * A series is the set of backups with one cluster id and one source. Each writer deletes only from
+ * its own series, so members and clusters can share a directory. The sequence number orders a
+ * series. The time does not, because the clock may jump. Only regular files with exactly such a
+ * name count as backups.
+ *
+ * All functions block, and may hang if the directory is on a network file system.
+ */
+#ifndef METASTORE_SUPERVISOR_BACKUP_SERIES_H
+#define METASTORE_SUPERVISOR_BACKUP_SERIES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+#define BACKUP_SOURCE_BYTES 40
+#define BACKUP_NAME_BYTES   160
+
+/* Start of the name of every backup. */
+#define BACKUP_NAME_PREFIX "metastore-"
+
+struct backup_name {
+    uint64_t cluster_id;
+    char source[BACKUP_SOURCE_BYTES]; /* Lowercase letters, digits and dots. */
+    uint64_t sequence;                /* Starts at 1. */
+    uint64_t time_s;                  /* Unix time at which the backup was started. */
+    uint64_t revision;
+};
+
+/* Writes the file name to dst. */
+void backup_name_format(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES]);
+
+/* Parses a file name. Returns false unless backup_name_format() would write exactly this text. */
+bool backup_name_parse(const char *text, struct backup_name *out);
+
+/*
+ * Finds the backup of `source` with the highest sequence number, in any cluster, and its size. Both
+ * results are all zero if there is none. Returns MS_EIO if the directory cannot be read.
+ */
+int backup_series_find_newest(const char *dir, const char *source, struct backup_name *out,
+                              uint64_t *size_bytes, struct ms_err *err);
+
+/*
+ * Deletes the oldest backups in the series of `newest`, so that `keep` remain, and counts them in
+ * *deleted. `keep` must be positive. A backup is never deleted if it is not older than `newest`, or
+ * if it has a higher revision. The latter protects the backups of a cluster that has lost its data.
+ * If a deletion fails, the function continues, and then returns MS_EIO.
+ */
+int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
+                        uint64_t *deleted, struct ms_err *err);
+
+/*
+ * Removes the temporary files (supervisor/admin/backup_file.h) of backups whose writer was killed.
+ * Those of other sources are removed only after a day, because file locks may not reach other
+ * machines. Errors are ignored, because the next backup tries again.
+ */
+void backup_series_remove_partial(const char *dir, const char *source);
+
+#endif

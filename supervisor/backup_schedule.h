@@ -1,0 +1,39 @@
+/*
+ * Scheduled backups. This module decides when a backup is due, runs the backup helper
+ * (supervisor/ctl/backup/helper.h), and reports the outcome in the log and the metrics. It never
+ * touches the backup directory or the data.
+ *
+ * The backup directory is the only persistent state. At startup, the time in the name of the newest
+ * backup tells when the next one is due. From then on, the schedule uses a monotonic clock.
+ */
+#ifndef METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H
+#define METASTORE_SUPERVISOR_BACKUP_SCHEDULE_H
+
+#include "common/err.h"
+
+struct supervisor;
+struct backup_schedule;
+
+/*
+ * Reads the key file, sets s->backups, and starts the schedule once the event loop runs. Call it
+ * before the supervisor gives up its privileges. Returns MS_ENOMEM, or an error of
+ * backup_keys_load().
+ */
+int backup_schedule_create(struct supervisor *s, struct ms_err *err);
+
+/*
+ * Applies the reloaded options, reads the key file again, and retries a failed backup at once. If
+ * the key file cannot be read, returns an error that says what happens to later backups.
+ */
+int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err);
+
+/* Cancels a running backup, and starts no further ones. Never blocks. Accepts NULL. */
+void backup_schedule_stop(struct backup_schedule *schedule);
+
+/*
+ * Stops the schedule, and kills a helper that has not cleaned up within a second. The memory is
+ * freed when the event loop runs again. Accepts NULL.
+ */
+void backup_schedule_destroy(struct backup_schedule *schedule);
+
+#endif

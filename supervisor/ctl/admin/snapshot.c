@@ -1,0 +1,161 @@
+/*
+ * The command `metastorectl snapshot`, and the request for the snapshot of a backup. For a backup,
+ * the node only hands over an open descriptor of the snapshot.
+ */
+#include "supervisor/ctl/admin/snapshot.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/exit_codes.h"
+#include "common/file.h"
+#include "supervisor/admin/command.h"
+#include "supervisor/ctl/admin/commands.h"
+#include "supervisor/ctl/admin/private.h"
+#include "supervisor/ctl/cli/local.h"
+#include "supervisor/ctl/cli/progress.h"
+#include "supervisor/ctl/cli/signals.h"
+
+#define RESPONSE_BYTES_MAX 4096
+
+/* Interval for refreshing the progress line while waiting for the node. */
+#define TICK_MS 100
+
+/* The node's response text and the descriptor that came with it. */
+struct response {
+    char text[RESPONSE_BYTES_MAX];
+    size_t used;
+    int fd; /* -1 if no descriptor was received. */
+};
+
+/* ---- receiving the response ----------------------------------------------------------------- */
+
+static void keep_descriptor(struct response *response, const struct msghdr *message)
+{
+    const struct cmsghdr *cmsg = CMSG_FIRSTHDR(message);
+
+    if (cmsg != NULL && cmsg->cmsg_level == SOL_SOCKET && cmsg->cmsg_type == SCM_RIGHTS &&
+        cmsg->cmsg_len == CMSG_LEN(sizeof(int))) {
+        ms_file_close(response->fd);
+        memcpy(&response->fd, CMSG_DATA(cmsg), sizeof(int));
+    }
+}
+
+static int receive(int fd, struct response *response, struct ms_err *err)
+{
+    union {
+        struct cmsghdr align;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } control;
+    struct iovec space = {.iov_base = response->text + response->used,
+                          .iov_len = sizeof(response->text) - 1 - response->used};
+    struct msghdr message = {.msg_iov = &space,
+                             .msg_iovlen = 1,
+                             .msg_control = control.bytes,
+                             .msg_controllen = sizeof(control.bytes)};
+    ssize_t got;
+
+    if (space.iov_len == 0) {
+        return ms_err_set(err, MS_EPROTO, 0, "the node's response is too long");
+    }
+    got = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
+    if (got < 0) {
+        return errno == EINTR ? MS_OK : ms_err_set(err, MS_EIO, errno, "no response from the node");
+    }
+    keep_descriptor(response, &message);
+    if (got == 0) {
+        return ms_err_set(err, MS_EPEER, 0, "the node closed the connection");
+    }
+    response->used += (size_t)got;
+    response->text[response->used] = '\0';
+    return MS_OK;
+}
+
+/*
+ * Sends a command line to the node. Then waits, without a time limit, until the complete response
+ * or a signal arrives.
+ */
+static int send_command(const char *socket_path, const struct backup_monitor *monitor,
+                        const char *line, struct response *response, struct ms_err *err)
+{
+    static const char error_prefix[] = "error: ";
+    struct pollfd wait[2] = {{.events = POLLIN}, {.fd = monitor->cancel_fd, .events = POLLIN}};
+    int rc = ctl_connect(socket_path, 0, &wait[0].fd, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = ctl_send_all(wait[0].fd, line, err);
+    while (rc == MS_OK && strstr(response->text, "\n\n") == NULL) {
+        if (poll(wait, 2, TICK_MS) > 0) {
+            rc = wait[1].revents != 0
+                     ? ms_err_set(err, MS_EAGAIN, 0, "interrupted; nothing was written")
+                     : receive(wait[0].fd, response, err);
+        }
+        monitor->progress(monitor->ctx, "waiting for the snapshot", 0, 0);
+    }
+    (void)close(wait[0].fd);
+    if (rc == MS_OK && strncmp(response->text, error_prefix, sizeof(error_prefix) - 1) == 0) {
+        response->text[strcspn(response->text, "\n")] = '\0';
+        rc = ms_err_set(err, MS_EPERM, 0, "%s", response->text + sizeof(error_prefix) - 1);
+    }
+    return rc;
+}
+
+/* ---- requests ------------------------------------------------------------------------------- */
+
+int ctl_snapshot_open(const char *socket_path, bool is_local, const struct backup_monitor *monitor,
+                      int *out_fd, uint64_t *size_bytes, struct ms_err *err)
+{
+    struct response response = {.fd = -1};
+    int rc = send_command(socket_path, monitor,
+                          is_local ? "--json backup --descriptor --local\n"
+                                   : "--json backup --descriptor\n",
+                          &response, err);
+    json_t *info = rc == MS_OK ? json_loads(response.text, 0, NULL) : NULL;
+    const json_int_t bytes = json_integer_value(json_object_get(info, "bytes"));
+
+    json_decref(info);
+    if (rc == MS_OK && (bytes <= 0 || response.fd < 0)) {
+        rc = ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
+    }
+    if (rc != MS_OK) {
+        ms_file_close(response.fd);
+        return rc;
+    }
+    *out_fd = response.fd;
+    *size_bytes = (uint64_t)bytes;
+    return MS_OK;
+}
+
+int ctl_snapshot(const struct arguments *arguments)
+{
+    char socket_path[LOCAL_SOCKET_BYTES];
+    struct response response = {.fd = -1};
+    struct progress progress;
+    struct backup_monitor monitor = {backup_monitor_show, &progress, .cancel_fd = -1};
+    struct ms_err err = {0};
+    int rc = ctl_signals_open(&monitor.cancel_fd, &err);
+
+    progress_begin(&progress);
+    if (rc == MS_OK) {
+        rc =
+            send_command(local_socket(arguments, socket_path), &monitor,
+                         arguments_has(arguments, OPTION_JSON) ? "--json snapshot\n" : "snapshot\n",
+                         &response, &err);
+    }
+    progress_end(&progress);
+    ms_file_close(monitor.cancel_fd);
+    if (rc != MS_OK) {
+        return ctl_failure(&err);
+    }
+    *strstr(response.text, "\n\n") = '\0';
+    return puts(response.text) >= 0 ? MS_EXIT_OK : MS_EXIT_CANNOT_RUN;
+}

@@ -1,0 +1,60 @@
+/*
+ * Verifies a stream of backup data, by passing it through a pipe to an offline helper. The data
+ * needs no temporary file, and the helper never sees an encryption key. SIGPIPE must be ignored.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_ADMIN_VERIFIER_H
+#define METASTORE_SUPERVISOR_CTL_ADMIN_VERIFIER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/tls/cluster_key.h"
+#include "supervisor/ctl/admin/offline.h"
+
+/* Follows a long operation on a backup. */
+struct backup_monitor {
+    /* Is called whenever the operation has advanced. total_bytes is 0 if it is unknown. */
+    void (*progress)(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
+    void *ctx;
+    /* The operation fails with MS_EAGAIN once this borrowed descriptor is readable. May be -1. */
+    int cancel_fd;
+};
+
+/* A progress callback that shows the progress on the terminal. ctx is a struct progress. */
+void backup_monitor_show(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
+
+/* The caller zeroes the struct, and then sets the first three fields, which are borrowed. */
+struct verifier {
+    const char *name; /* Name of the backup in error messages. */
+    const struct backup_monitor *monitor;
+    bool is_sandboxed;
+    /* Describes the backup after a successful verification. */
+    struct ms_offline_response info;
+    /* The remaining fields are private. */
+    struct offline helper;
+    int pipe_fd;
+    uint64_t done_bytes;
+    uint64_t total_bytes;
+};
+
+/* Starts the helper. Call verifier_stop() even after an error. */
+int verifier_start(struct verifier *verifier, struct ms_err *err);
+
+/* Passes the next bytes to the helper. Returns MS_ECORRUPT if the helper has rejected the data. */
+int verifier_write(struct verifier *verifier, const uint8_t *data, size_t len_bytes,
+                   struct ms_err *err);
+
+/* Ends the data and waits for the result. Returns MS_ECORRUPT unless it is a complete backup. */
+int verifier_finish(struct verifier *verifier, struct ms_err *err);
+
+/* Stops the helper, if it was started. */
+void verifier_stop(struct verifier *verifier);
+
+/*
+ * Does all of the above for the regular file `fd`, which is decrypted if there are any keys. Also
+ * returns the errors of backup_decode().
+ */
+int verifier_check_file(struct verifier *verifier, int fd, const struct ms_cluster_keys *keys,
+                        struct ms_err *err);
+
+#endif

@@ -1,0 +1,43 @@
+/*
+ * The backup helper, a short-lived process that takes one scheduled backup for the supervisor.
+ *
+ * The helper makes every access to the backup directory, so a file system that hangs cannot block
+ * the node. It gets the snapshot from the admin socket, as metastorectl does.
+ *
+ * The supervisor sends one request on the SOCK_SEQPACKET socket MS_FD_CONTROL. The helper sends a
+ * report about once a second while it makes progress, and a last one before it exits. The helper
+ * cleans up and exits early if the supervisor shuts down its end of the socket.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_BACKUP_HELPER_H
+#define METASTORE_SUPERVISOR_CTL_BACKUP_HELPER_H
+
+#include <stdint.h>
+
+#include "common/config/config.h"
+#include "common/tls/cluster_key.h"
+#include "supervisor/backup/series.h"
+
+#define BACKUP_HELPER_NAME "backup"
+
+struct backup_helper_request {
+    uint32_t only_finds; /* 1 to report the newest existing backup instead of taking one. */
+    char source[BACKUP_SOURCE_BYTES];
+    struct ms_cluster_keys keys;
+    struct ms_config config;
+};
+
+struct backup_helper_report {
+    uint32_t is_last;    /* If 0, the other fields are unset. */
+    uint32_t has_backup; /* 1 if the next fields describe a backup, even if `err` is set. */
+    uint64_t time_s;     /* Unix time at which the backup was started. */
+    uint64_t revision;
+    uint64_t size_bytes;
+    uint64_t deleted;
+    char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Unset if the request only_finds. */
+    struct ms_err err;
+};
+
+/* Entry point of the helper. Returns its exit status. */
+int backup_helper_main(void);
+
+#endif

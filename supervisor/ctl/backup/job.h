@@ -1,0 +1,73 @@
+/*
+ * Writes one backup. `metastorectl backup` and scheduled backups both use this module.
+ *
+ * A backup file is written without a name, synced, read back from the disk and verified. Only then
+ * does it get its name, and only then are old backups deleted. Standard output cannot be read back,
+ * so the data is verified on its way there, and its end is held back until that has succeeded.
+ * Memory use does not depend on the size of the backup.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
+#define METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "supervisor/backup/series.h"
+#include "supervisor/ctl/admin/verifier.h"
+
+/* All pointers are borrowed. With neither `file` nor `dir`, the backup goes to standard output. */
+struct backup_options {
+    const char *file;
+    const char *dir;
+    const char
+        *source;   /* With `dir`, the source in the file's name (supervisor/backup/series.h). */
+    uint64_t keep; /* With `dir`, the number of backups to keep, or 0 for all. */
+    const char *wal_dir; /* The node's --wal-dir, whose disk must not be filled, or NULL. */
+    const struct ms_cluster_keys *keys;
+    bool is_sandboxed; /* True to verify the backup in a sandbox. */
+    struct backup_monitor monitor;
+};
+
+struct backup_result {
+    /* True if the backup exists. The job can still have failed to delete old backups. */
+    bool is_complete;
+    bool has_output; /* True if anything was written to standard output. */
+    char path[PATH_MAX];
+    uint64_t time_s; /* Unix time at which the job started. */
+    uint64_t index;
+    uint64_t term;
+    uint64_t revision;
+    uint64_t size_bytes;
+    uint64_t deleted; /* Number of old backups that were deleted. */
+};
+
+struct backup_job;
+
+/* Supplies a snapshot, by calling backup_job_begin() and then backup_job_write(). */
+typedef int backup_source_fn(void *ctx, struct backup_job *job, struct ms_err *err);
+
+/*
+ * Writes the snapshot that `source` supplies. *result is set even after an error. Blocks, and may
+ * hang with the file system. Returns MS_EAGAIN if the monitor cancels the job.
+ */
+int backup_job_run(const struct backup_options *options, backup_source_fn *source, void *ctx,
+                   struct backup_result *result, struct ms_err *err);
+
+/* Announces the size of the snapshot. Returns MS_ENOSPC if the backup does not fit. */
+int backup_job_begin(struct backup_job *job, uint64_t size_bytes, struct ms_err *err);
+
+/* Adds the next bytes of the snapshot. */
+int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_bytes,
+                     struct ms_err *err);
+
+/* The context of backup_from_socket(). */
+struct backup_socket {
+    const char *path;
+    bool is_local; /* True to take the node's data without contacting the leader. */
+};
+
+/* The source for a node on this machine. ctx is a struct backup_socket. */
+int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err);
+
+#endif

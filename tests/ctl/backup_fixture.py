@@ -1,0 +1,49 @@
+"""Helpers for the tests of backups."""
+import base64
+import os
+import pathlib
+import random
+
+from fixture import ApiCase, as_export, until
+
+LAST_SUCCESS = "metastore_backup_last_success_timestamp_seconds"
+FAILURES = "metastore_backup_failures_total"
+
+
+class BackupCase(ApiCase):
+    def setUp(self):
+        super().setUp()
+        del self.env["METASTORE_ENDPOINTS"]
+        self.backups = self.path("backups")
+        self.backups.mkdir()
+
+    def path(self, name):
+        return pathlib.Path(self.dir, name)
+
+    def files(self):
+        return sorted(os.listdir(self.backups))
+
+    def create_key(self, name):
+        self.path(name).touch(0o600)
+        self.path(name).write_text(os.urandom(32).hex() + "\n")
+        return f"--backup-key-file={self.path(name)}"
+
+    def fill(self, count):
+        """Writes `count` values of 100 kB that compress badly."""
+        values = (base64.b64encode(random.randbytes(75_000)).decode() for _ in range(count))
+        self.ctl("import", stdin=as_export((f"/{n}", value) for n, value in enumerate(values)))
+
+    def restart(self):
+        old = self.node
+        self.kill(old)
+        self.node = self.start_server(*old.args)
+        self.node.url, self.node.socket = old.url, old.socket
+
+    def wait_for_new_backup(self):
+        known = set(self.files())
+        until(lambda: {name for name in self.files() if name.endswith(".backup")} - known)
+
+    def wait_for_failure(self, text):
+        until(lambda: any(text in event["message"]
+                          for event in self.call("admin/events", kinds=["backup"]).get("events", [])))
+        until(lambda: self.metric(FAILURES) > 0)

@@ -1,0 +1,95 @@
+"""Tests of remote, encrypted and scheduled backups. backup_faults.py has the slow ones."""
+import os
+import time
+
+from backup_fixture import FAILURES, LAST_SUCCESS, BackupCase
+from fixture import CTL, DEAD_URL, FAILED, NODE, UNAVAILABLE, USAGE, until
+
+
+class Command(BackupCase):
+    def test_all_ways_to_take_a_backup_give_the_same_file(self):
+        self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=4")
+        self.fill(20)
+        self.ctl("put", "leased", "v", "--ttl=600")
+        self.enable()
+        self.ctl("backup", "denied", status=FAILED)
+        remote = ("--user=root:root-secret", "-e", f"{DEAD_URL},{self.node.url}")
+        to_stdout = ("sh", "-c", 'exec "$@" >"$0"')
+        self.ctl("backup", "remote", *remote)  # The first login changes the state, so it comes first.
+        self.admin("backup", "local")
+        self.execute(*to_stdout, "local-pipe", CTL, "-S", self.node.socket, "backup", "-")
+        self.execute(*to_stdout, "remote-pipe", CTL, "backup", "-", *remote)
+        self.assertRegex(self.stderr, r"^-: index \d+")
+        for name in ("remote", "local-pipe", "remote-pipe"):
+            self.assertTrue(self.path(name).read_bytes() == self.path("local").read_bytes(), name)
+        self.ctl("backup", "stale", "--local", *remote)
+        self.assertIn("21 keys", self.ctl("check", "stale"))
+        self.assertFalse(self.path("denied").exists())
+
+        self.assertIn("cannot write a backup to a terminal", self.on_terminal("backup", "-"))
+        self.execute(*to_stdout, "/dev/full", CTL, "backup", "-", *remote, status=FAILED)
+        self.ctl("backup", "file", "-e", DEAD_URL, status=UNAVAILABLE)
+        for arguments in (["file", "--backup-dir=."], ["file", "--backup-keep=1"], ["--backup-dir=.", "--local"]):
+            self.ctl("backup", *arguments, status=USAGE)
+
+    def test_encrypted_backups_in_a_directory(self):
+        self.node, = self.start_cluster(1)
+        self.fill(2)
+        key, wrong = self.create_key("key"), self.create_key("wrong")
+        (self.backups / "other.backup").touch()
+        taken = [self.json("backup", "--backup-dir=backups", "--backup-keep=2", key)[0]["file"] for _ in range(3)]
+        self.assertEqual(self.files(), [*map(os.path.basename, taken[1:]), "other.backup"])
+        file = taken[-1]
+        self.assertEqual(self.path(file).stat().st_mode & 0o777, 0o600)
+        self.assertNotIn(b"MSSNAP", self.path(file).read_bytes())
+        self.path("cut").write_bytes(self.path(file).read_bytes()[:-1])
+        for command in (["check"], ["restore", "--data-dir=restored"]):
+            for arguments, text in (([file], "is encrypted"), ([file, wrong], "wrong backup key"),
+                                    (["cut", key], "corrupt or truncated")):
+                self.assertIn(text, self.ctl(*command, *arguments, status=FAILED) + self.stderr)
+                self.assertFalse(self.path("restored").exists())
+            self.assertIn("2 keys", self.ctl(*command, file, key))
+        self.path("key").chmod(0o644)
+        self.ctl("backup", "file", key, status=FAILED)
+        self.assertIn("chmod 600", self.stderr)
+        self.execute(NODE, "--backup-dir=backups", key, f"--port={self.node.url.split(':')[1]}",
+                     "--listen=127.0.0.2", "--cluster=http://127.0.0.2:" + self.node.args[3].split(":")[-1],
+                     status=FAILED)
+        self.assertIn("chmod 600", self.stderr)
+
+
+class Schedule(BackupCase):
+    def configure(self, *lines):
+        self.path("node.ini").write_text("\n".join([f"backup-dir = {self.backups}", *lines]) + "\n")
+
+    def test_the_schedule_survives_a_restart_and_follows_a_reload(self):
+        self.configure()
+        self.node, = self.start_cluster(1, "--config=node.ini")
+        until(lambda: self.metric(LAST_SUCCESS))
+        (first,), taken_at = self.files(), self.metric(LAST_SUCCESS)
+        self.assertAlmostEqual(taken_at, time.time(), delta=60)
+        self.assertEqual(self.metric("metastore_backup_interval_seconds"), 3600)
+        self.restart()
+        until(lambda: self.metric(LAST_SUCCESS) == taken_at)
+        self.assertEqual(self.metric("metastore_backup_last_size_bytes"), (self.backups / first).stat().st_size)
+        self.ctl("put", "k", "v")
+        self.assertEqual((self.files(), self.metric(FAILURES)), ([first], 0))
+
+        self.configure("backup-interval = 1s", "backup-keep = 1", "backup-key-file = key")
+        self.admin("reload", status=FAILED)
+        self.wait_for_failure("cannot read backup key file")
+        self.assertEqual(self.files(), [first], "a backup was written without the key")
+        key = self.create_key("key")
+        self.admin("reload")
+        until(lambda: first not in self.files())
+        self.assertEqual(self.node.stop(), 0)
+        self.assertIn("1 keys", self.ctl("check", self.backups / self.files()[-1], key))
+
+    def test_a_missing_directory_is_reported_and_retried(self):
+        self.backups.rmdir()
+        self.node, = self.start_cluster(1, f"--backup-dir={self.backups}")
+        self.wait_for_failure("does not exist")
+        self.assertEqual(self.metric(LAST_SUCCESS), 0)
+        self.backups.mkdir()
+        self.admin("reload")
+        until(lambda: self.metric(LAST_SUCCESS))
