@@ -72,9 +72,9 @@ configured_mirrors() {
 
 # Prints why the last apt command failed, followed by apt's own messages.
 explain_failure() {
-    # apt calls a repository "not signed" even if the server merely refused to send the signature.
+    # apt calls a repository "not signed" even if the server merely rejected the request.
     if grep -qE ' (40[137]|429|5[0-9][0-9])  ' apt.log; then
-        echo "the mirror or the proxy refused the request"
+        echo "the mirror or the proxy rejected the request"
     elif grep -qiE 'signature|not signed|NO_PUBKEY|NOSPLIT|NODATA' apt.log; then
         echo "the signature is not a valid signature of the Debian archive"
     elif grep -qE 'Hash Sum mismatch|unexpected size' apt.log; then

@@ -48,7 +48,8 @@ static void prepare(void)
     issue("alice", "ca", false);
     issue("bob", "ca", false);
     cr_assert_eq(shell("touch index; printf '[ca]\\ndefault_ca=x\\n[x]\\ndatabase=index\\n"
-                       "default_md=sha256\\ndefault_crl_days=1\\n' >ca.conf"),
+                       "default_md=sha256\\ndefault_crl_days=1\\n"
+                       "rand_serial=yes\\n[any_name]\\ncommonName=supplied\\n' >ca.conf"),
                  0);
 }
 
@@ -223,7 +224,9 @@ Test(certificates, an_expired_certificate_does_not_replace_a_valid_one)
 {
     prepare();
     node_start(&node, SERVER_FILES, NULL);
-    cr_assert_eq(shell("openssl x509 -in server.crt -key server.key -days -1 -out next;"
+    cr_assert_eq(shell("openssl req -new -key server.key -subj /CN=server -out request;" CA_COMMAND
+                       "-batch -notext -outdir . -policy any_name -in request -out next "
+                       "-startdate 20200101000000Z -enddate 20200102000000Z;"
                        "mv next server.crt"),
                  0);
     wait_for_log("TLS certificate server.crt has expired", 1);
