@@ -8,6 +8,7 @@
 #ifndef METASTORE_RAFTD_LOOKUP_H
 #define METASTORE_RAFTD_LOOKUP_H
 
+#include "common/conf_state.h"
 #include "common/config/config.h"
 #include "common/err.h"
 
@@ -21,5 +22,12 @@
  *   MS_EEXIST     the member with this node's peer URL already has a data directory
  */
 int lookup_run(struct ms_config *config, int bundle_fd, struct ms_err *err);
+
+/*
+ * Sets the fields `id`, `members` and `join_index` of *config from the membership at `index`, in
+ * which `self` is this node. Returns MS_EFULL if the peer URLs do not fit.
+ */
+int lookup_adopt(struct ms_config *config, const struct ms_conf_state *conf, raft_index index,
+                 const struct ms_conf_member *self, struct ms_err *err);
 
 #endif

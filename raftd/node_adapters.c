@@ -236,6 +236,7 @@ int raftd_node_create_modules(struct raftd_node *node)
         .election_timeout_ms = node->config.election_timeout_ms,
         .security = ms_config_peer_security(&node->config),
         .allows_quorum_loss = !node->config.strict_reconfig_check,
+        .max_learners = node->config.max_learners,
         .calls = {.status = core_status,
                   .membership = applied_membership,
                   .is_connected = peer_is_active,

@@ -155,8 +155,9 @@ static bool was_removed(const struct raftd_node *node)
  * Returns true if the node is allowed to run with this data directory. Normally the node must be a
  * member or still be joining, so a removed node cannot start.
  *
- * There is one exception: if the removed node is still running, its raftd may restart. This lets
- * the node finish its graceful shutdown.
+ * There are two exceptions. If the removed node is still running, its raftd may restart, so that
+ * the node can finish its graceful shutdown. With --auto-membership, the node starts and reports
+ * its removal to the supervisor again.
  */
 static bool may_run(struct raftd_node *node)
 {
@@ -168,7 +169,7 @@ static bool may_run(struct raftd_node *node)
         node->membership.conf.member_count == 0) {
         return true;
     }
-    if (!node->options.first_start) {
+    if (!node->options.first_start || node->config.auto_membership) {
         node->was_member = true;
         return true;
     }

@@ -23,6 +23,7 @@
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
+#include "supervisor/datadir/removal.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/helper.h"
 #include "supervisor/supervisor_private.h"
@@ -251,7 +252,8 @@ static int install(struct supervisor *s, struct ms_err *err)
 {
     static const char *const obsolete[] = {MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE,
                                            MS_NODE_DIR_PLACEHOLDER, MS_NODE_FILE_CHECKPOINT,
-                                           MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED};
+                                           MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
+                                           REMOVAL_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
     int rc = MS_OK;

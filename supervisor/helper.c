@@ -33,7 +33,7 @@ int helper_run(int program_fd, const struct ms_offline_request *request, int fil
         return ms_err_set(err, MS_EIO, errno, "cannot create a signalfd");
     }
     rc = offline_start_helper(
-        program_fd, request->work == MS_OFFLINE_FIND_ID ? "lookup" : "offline", &helper, err);
+        program_fd, request->work >= MS_OFFLINE_FIND_ID ? "lookup" : "offline", &helper, err);
     if (rc == MS_OK) {
         rc = offline_run(&helper, request, file_fd, &events, done, err);
         offline_stop(&helper);

@@ -67,7 +67,8 @@ static int load_new(struct ms_config *config, struct ms_err *err)
     if (rc == MS_OK) {
         rc = ms_initial_cluster_resolve(config, err);
     }
-    if (rc == MS_OK && config->join && ms_config_cluster_size(config) == 1) {
+    if (rc == MS_OK && config->join && !config->auto_membership &&
+        ms_config_cluster_size(config) == 1) {
         rc = ms_err_set(err, MS_EUSAGE, 0,
                         "option --initial-cluster must also list the existing members of the "
                         "cluster that this node joins");
@@ -180,17 +181,21 @@ int member_id_find(struct supervisor *s, struct ms_err *err)
 {
     int rc;
 
-    if (s->config.id != 0) {
+    if (s->config.id != 0 || s->config.auto_membership) {
         return MS_OK;
     }
     rc = ms_initial_cluster_resolve(&s->config, err);
     if (rc == MS_OK && s->config.join) {
         rc = ask_cluster(s, err);
     }
+    return rc == MS_OK ? member_id_record(s, err) : rc;
+}
+
+int member_id_record(struct supervisor *s, struct ms_err *err)
+{
     /* The id is written last. Until it is, the next start begins afresh. */
-    if (rc == MS_OK) {
-        rc = members_file_write(&s->config, err);
-    }
+    int rc = members_file_write(&s->config, err);
+
     if (rc == MS_OK) {
         rc = members_file_read(&s->config, err); /* This validates what the helper reported. */
     }

@@ -22,8 +22,12 @@ int member_id_load(struct ms_config *config, struct ms_err *err);
 
 /*
  * If the id is still 0, finds it and records it in the data directory, which must be open. The peer
- * credentials must be loaded. Blocks for up to the request timeout.
+ * credentials must be loaded. Blocks for up to the request timeout. Does nothing with
+ * --auto-membership, for which auto_membership.h finds the id.
  */
 int member_id_find(struct supervisor *s, struct ms_err *err);
+
+/* Durably records the id and the members of the configuration in the new data directory. */
+int member_id_record(struct supervisor *s, struct ms_err *err);
 
 #endif

@@ -22,6 +22,12 @@ int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err)
                           has_list ? "initial-cluster" : "advertise-peer-urls",
                           config->id != 0 ? "id" : "cluster");
     }
+    if ((config->auto_membership || config->resize_cluster) && !has_list) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "option --%s requires --initial-cluster, with the names and peer URLs of "
+                          "all nodes",
+                          config->resize_cluster ? "resize-cluster" : "auto-membership");
+    }
     config->finds_id = !is_told && (has_list || has_urls || config->node_dir[0] != '\0');
     if (!config->finds_id && config->id == 0) {
         config->id = 1;

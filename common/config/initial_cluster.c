@@ -171,15 +171,26 @@ static int check_own_entry(const struct ms_config *config, const struct entry *o
                            struct ms_err *err)
 {
     const char *advertised = config->advertise_peer_urls;
+    char normalized[MS_PEER_URL_BYTES];
 
+    if (config->resize_cluster ||
+        (config->auto_membership && own == NULL && advertised[0] != '\0')) {
+        return MS_OK;
+    }
     if (own == NULL) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "option --initial-cluster has no member named %s; set --name to one "
                           "of its names, or add %s=URL to it",
                           ms_config_name(config), ms_config_name(config));
     }
-    if (advertised[0] != '\0' &&
-        (!is_covered(advertised, own->peer_urls) || !is_covered(own->peer_urls, advertised))) {
+    if (advertised[0] == '\0') {
+        return MS_OK;
+    }
+    /* Automatic membership identifies a node by its URL, because addresses can change. */
+    if (config->auto_membership
+            ? ms_peer_urls_normalize(advertised, normalized) != MS_OK ||
+                  strcmp(normalized, own->peer_urls) != 0
+            : !is_covered(advertised, own->peer_urls) || !is_covered(own->peer_urls, advertised)) {
         return ms_err_set(err, MS_EUSAGE, 0,
                           "option --initial-cluster lists %s for member %s, but its advertised "
                           "peer URLs are %s; use the same URLs in both options",
@@ -200,7 +211,7 @@ int ms_initial_cluster_resolve(struct ms_config *config, struct ms_err *err)
         return rc;
     }
     qsort(entries.at, entries.count, sizeof(entries.at[0]), by_urls);
-    own = find_entry(&entries, name, strlen(name));
+    own = config->resize_cluster ? NULL : find_entry(&entries, name, strlen(name));
     rc = check_own_entry(config, own, err);
     memset(config->members, 0, sizeof(config->members));
     for (size_t i = 0; rc == MS_OK && i < entries.count; i++) {

@@ -21,6 +21,9 @@
  * named --name. Without --initial-cluster, this node is the only member. With --join, the ids are
  * not those of the cluster, and members that have not started may have empty names.
  *
+ * With --auto-membership, the list may lack this node if --advertise-peer-urls is set. With
+ * --resize-cluster, no member counts as this node. config->id is unchanged in both cases.
+ *
  * Returns MS_EUSAGE if the list is malformed, lacks this node, or disagrees with
  * --advertise-peer-urls. May block to resolve host names.
  */

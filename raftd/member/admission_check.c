@@ -160,6 +160,13 @@ enum peers_rejection admission_check_hello(struct admission *admission,
         return PEERS_REJECTED_IDENTITY;
     }
     if (peer_hello->to != admission->self) {
+        /* A removed member must learn of its removal even if this member replaced one it knew. */
+        if (member == NULL && peer_hello->cluster_id != 0 &&
+            peer_hello->cluster_id == admission_own_cluster(admission) &&
+            check_unknown_peer(admission, peer_hello, now, text, text_bytes) ==
+                PEERS_REJECTED_REMOVED) {
+            return PEERS_REJECTED_REMOVED;
+        }
         (void)snprintf(text, text_bytes, "this is member %" PRIu64 ", not %" PRIu64,
                        admission->self, peer_hello->to);
         return PEERS_REJECTED_IDENTITY;

@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "raftd/conf/membership.h"
+#include "raftd/member/auto_leader.h"
 #include "raftd/member/leader.h"
 #include "raftd/member/request_codec.h"
 #include "raftd/member/rules.h"
@@ -433,6 +434,13 @@ int member_service_handle_control(struct member_service *service, node_id from,
     memcpy(outcome.text, peer_response.text, sizeof(outcome.text));
     handle_outcome(service, request, &outcome, now);
     return MS_OK;
+}
+
+bool member_service_handle_auto(struct member_service *service, const struct auto_request *request,
+                                struct ms_instant now, struct auto_response *out)
+{
+    member_leader_refresh(&service->leader, now);
+    return auto_leader_step(&service->leader, request, out);
 }
 
 /* ---- applied entries ---- */

@@ -84,6 +84,22 @@ static bool was_introduced(const struct peer_connection *connection)
            peer_tls_is_valid_for(connection->stream.tls, slot->host);
 }
 
+bool peers_may_act_for(const struct peer_connection *sender, const char *urls)
+{
+    const struct peer_tls_session *tls = sender->stream.tls;
+    struct ms_peer_url url;
+
+    if (tls == NULL || !peer_tls_has_certificate(tls) || !peer_tls_is_authenticated(tls)) {
+        return true;
+    }
+    while (ms_peer_urls_next(&urls, &url)) {
+        if (peer_tls_is_valid_for(tls, url.host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void peer_hosts_check(const struct peer_connection *connection,
                       struct peer_handshake_result *result)
 {

@@ -554,6 +554,14 @@ int datadir_renew_data_id(struct datadir *datadir, const struct ms_config *confi
     return rc == MS_OK ? datadir_write_used(datadir, config, err) : rc;
 }
 
+int datadir_reset_identity(struct datadir *datadir, const struct ms_config *config,
+                           struct ms_err *err)
+{
+    datadir->id = 0;
+    datadir->was_used = false;
+    return make_identity(datadir, config, err);
+}
+
 void datadir_remove_memory_dirs(const struct ms_config *config)
 {
     struct ms_memdb_dirs dirs;

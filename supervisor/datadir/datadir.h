@@ -20,9 +20,9 @@
  * members know that the node has lost its log and its votes. The "used" line is added later, once
  * the node has applied entries. The id is 0 while a node has not found its id yet.
  *
- * members_file.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe further
- * files of the supervisor. Everything else in the directory belongs to storaged. This module never
- * deletes files.
+ * members_file.h, removal.h, supervisor/force_new_cluster.h and supervisor/self_signed.h describe
+ * further files of the supervisor. Everything else in the directory belongs to storaged. This
+ * module never deletes files.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_DATADIR_H
 #define METASTORE_SUPERVISOR_DATADIR_DATADIR_H
@@ -115,6 +115,13 @@ int datadir_write_id(struct datadir *datadir, const struct ms_config *config, st
  */
 int datadir_renew_data_id(struct datadir *datadir, const struct ms_config *config,
                           struct ms_err *err);
+
+/*
+ * Durably replaces the identity with that of a new directory: no member id, a new data id, and not
+ * used. Returns MS_EIO on failure.
+ */
+int datadir_reset_identity(struct datadir *datadir, const struct ms_config *config,
+                           struct ms_err *err);
 
 /* Removes the memory engine's directories if they are empty. All workers must have exited. */
 void datadir_remove_memory_dirs(const struct ms_config *config);

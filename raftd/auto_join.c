@@ -1,0 +1,333 @@
+#include "raftd/auto_join.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "raftd/conf/membership.h"
+#include "raftd/lookup.h"
+#include "raftd/lookup_transport.h"
+
+/* A response counts for this long. The transport repeats a request at least every ten heartbeats.
+ */
+#define FRESH_HEARTBEATS 30u
+#define FRESH_MS_MIN     2000u
+/* Interval at which an unchanged reason for waiting is logged again. */
+#define REPEAT_MS 30000u
+
+#define RESTORE_HINT                                                                         \
+    "start the members that have data. If a majority has lost its data, the cluster cannot " \
+    "recover by itself: use \"metastorectl restore\" with a backup or a surviving data directory"
+
+struct last_response {
+    struct ms_instant at; /* 0 if the node has never responded. */
+    enum auto_state state;
+    uint64_t list_hash;
+};
+
+struct auto_join {
+    struct ms_offline_request *request;
+    struct lookup_transport transport;
+    char own_urls[MS_PEER_URL_BYTES];
+    size_t listed_count;
+    uint64_t list_hash;
+    bool may_join;
+    bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
+    struct last_response responses[MS_STATUS_MEMBERS_MAX]; /* In the order of the contacts. */
+    char
+        leader_reason[MS_ERR_TEXT_BYTES]; /* Why the leader's last response did not end the wait. */
+    char logged[MS_ERR_TEXT_BYTES];
+    struct ms_instant logged_at;
+    uint64_t next_step; /* An enum ms_offline_step value, or 0 while the node waits. */
+    int rc;
+    struct ms_err *err;
+};
+
+static void finish(struct auto_join *join, enum ms_offline_step step)
+{
+    join->next_step = step;
+    uv_stop(&join->transport.loop);
+}
+
+/* Returns the state in the recent response of a contact, or 0 if there is none. */
+static int state_of(const struct auto_join *join, size_t position)
+{
+    const struct last_response *last = &join->responses[position];
+    const uint64_t fresh_ms = FRESH_HEARTBEATS * join->request->config.heartbeat_interval_ms;
+
+    return last->at.ns != 0 && ms_clock_elapsed_ms(last->at, ms_clock_now()) <
+                                   (fresh_ms > FRESH_MS_MIN ? fresh_ms : FRESH_MS_MIN)
+               ? (int)last->state
+               : 0;
+}
+
+static bool any_is(const struct auto_join *join, enum auto_state state)
+{
+    for (size_t i = 0; i < join->transport.contact_count; i++) {
+        if (state_of(join, i) == (int)state) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- bootstrapping ---- */
+
+/* Returns the position of the first other node that prevents a bootstrap, or listed_count. */
+static size_t find_obstacle(const struct auto_join *join)
+{
+    size_t position = 0;
+
+    while (position < join->listed_count &&
+           (join->transport.contacts[position].id == join->request->config.id ||
+            (state_of(join, position) == AUTO_EMPTY &&
+             join->responses[position].list_hash == join->list_hash))) {
+        position++;
+    }
+    return position;
+}
+
+static void try_bootstrap(struct auto_join *join)
+{
+    const struct ms_config *config = &join->request->config;
+
+    if (config->id == 1 && !config->join && !join->knows_cluster &&
+        find_obstacle(join) == join->listed_count) {
+        finish(join, MS_OFFLINE_STEP_BOOTSTRAP);
+    }
+}
+
+/* ---- responses from members ---- */
+
+static void set_reason(struct auto_join *join, const char *reason)
+{
+    (void)snprintf(join->leader_reason, sizeof(join->leader_reason), "%s", reason);
+}
+
+/*
+ * Returns true if the removed member must run again. Either the leader still has it, or the other
+ * one of two voters has forgotten the removal in a power failure, and needs this node's vote.
+ */
+static bool is_needed(const struct auto_join *join, const struct auto_response *response)
+{
+    const struct ms_conf_member *self = membership_find(&response->conf, join->request->removed_id);
+    size_t voters = 0;
+
+    for (uint32_t i = 0; i < response->conf.member_count; i++) {
+        voters += (response->conf.members[i].flags & MS_CONF_VOTER) != 0;
+    }
+    return self != NULL && self->data_id == join->request->data_id &&
+           (response->state == AUTO_LEADER || (response->state == AUTO_LEADERLESS && voters == 2 &&
+                                               (self->flags & MS_CONF_VOTER) != 0));
+}
+
+/*
+ * A removed member's data is obsolete if a leader of the same cluster has applied both its addition
+ * and its removal. Everything that the member acknowledged is then stored by the remaining voters.
+ */
+static void check_as_removed(struct auto_join *join, const struct auto_response *response)
+{
+    const struct ms_offline_request *request = join->request;
+    const struct ms_conf_member *member = membership_find_urls(&response->conf, join->own_urls);
+    const bool has_no_data = request->removed_cluster_id == 0 && !request->data_was_used;
+
+    if (!has_no_data && response->conf.cluster_id != request->removed_cluster_id) {
+        set_reason(join, "the data directory is from a removed member of another cluster; to join "
+                         "the running cluster, start this node with an empty data directory");
+    } else if (is_needed(join, response)) {
+        finish(join, MS_OFFLINE_STEP_RESUME);
+    } else if (response->state == AUTO_LEADER && member != NULL &&
+               member->data_id != request->data_id &&
+               response->index > request->config.join_index) {
+        finish(join, MS_OFFLINE_STEP_DISCARD);
+    } else {
+        set_reason(join, "this node's member was removed; to add the node again, run metastore "
+                         "--resize-cluster with a list that includes it");
+    }
+}
+
+static void check_leader(struct auto_join *join, const struct auto_response *response)
+{
+    const struct ms_conf_member *member = membership_find_urls(&response->conf, join->own_urls);
+
+    if (response->is_done && member != NULL && member->data_id == join->request->data_id) {
+        join->rc = lookup_adopt(&join->request->config, &response->conf, response->index, member,
+                                join->err);
+        finish(join, MS_OFFLINE_STEP_JOIN);
+        return;
+    }
+    join->may_join = join->may_join || member != NULL;
+    set_reason(join, response->text[0] != '\0' ? response->text : "the leader is being asked");
+}
+
+static void on_response(void *ctx, node_id from, const struct auto_response *response)
+{
+    struct auto_join *join = ctx;
+
+    if (join->next_step != 0) {
+        return;
+    }
+    join->responses[from - 1] = (struct last_response){
+        .at = ms_clock_now(), .state = response->state, .list_hash = response->list_hash};
+    join->knows_cluster = join->knows_cluster || response->state >= AUTO_OUTSIDE;
+    if (response->state < AUTO_LEADERLESS) {
+        try_bootstrap(join);
+        return;
+    }
+    lookup_transport_add(&join->transport, &response->conf);
+    if (join->request->removed_id != 0) {
+        check_as_removed(join, response);
+    } else if (response->state == AUTO_LEADER) {
+        check_leader(join, response);
+    }
+}
+
+/* ---- requests ---- */
+
+static void fill_request(void *ctx, struct auto_request *out)
+{
+    const struct auto_join *join = ctx;
+
+    out->operation = AUTO_QUERY;
+    if (join->may_join) {
+        out->operation = AUTO_JOIN;
+        out->data_id = join->request->data_id;
+        memcpy(out->urls, join->own_urls, sizeof(join->own_urls));
+    }
+}
+
+static void respond(void *ctx, const struct peer_connection *sender,
+                    const struct auto_request *request, struct auto_response *out)
+{
+    const struct auto_join *join = ctx;
+
+    (void)sender;
+    out->list_hash = join->list_hash;
+    if (!ms_peer_urls_overlap(request->target, join->own_urls)) {
+        out->state = AUTO_OTHER_NODE;
+    } else {
+        out->state = join->knows_cluster ? AUTO_OUTSIDE : AUTO_EMPTY;
+    }
+}
+
+/* ---- the reason for waiting ---- */
+
+static void describe_bootstrap(const struct auto_join *join, char text[static MS_ERR_TEXT_BYTES])
+{
+    const size_t position = find_obstacle(join);
+    const char *problem = "does not respond, and might have the data of an existing cluster";
+
+    if (position == join->listed_count) {
+        (void)snprintf(text, MS_ERR_TEXT_BYTES, "%s has not bootstrapped the cluster yet",
+                       join->transport.contacts[0].url);
+        return;
+    }
+    if (state_of(join, position) == AUTO_EMPTY) {
+        problem = "has a different --initial-cluster";
+    } else if (state_of(join, position) == AUTO_OTHER_NODE) {
+        problem = "leads to a node with another peer URL";
+    }
+    (void)snprintf(text, MS_ERR_TEXT_BYTES,
+                   "%s %s; a new cluster is bootstrapped only when all nodes in --initial-cluster "
+                   "are running without data",
+                   join->transport.contacts[position].url, problem);
+}
+
+/* Returns the reason, which is either a constant, a field of `join`, or written to `text`. */
+static const char *describe(const struct auto_join *join, char text[static MS_ERR_TEXT_BYTES])
+{
+    const bool is_removed = join->request->removed_id != 0;
+
+    if (!is_removed && !join->may_join) {
+        return "--initial-cluster does not list this node; to add it, run metastore "
+               "--resize-cluster with a list that includes it";
+    }
+    if (any_is(join, AUTO_LEADER)) {
+        return join->leader_reason;
+    }
+    if (is_removed) {
+        return "this node's member was removed, and no leader responds";
+    }
+    if (any_is(join, AUTO_FOLLOWER)) {
+        return "the cluster has a leader, but it does not respond to this node";
+    }
+    if (any_is(join, AUTO_LEADERLESS)) {
+        return "this node has no data, and the cluster has no leader that could add "
+               "it; " RESTORE_HINT;
+    }
+    if (join->knows_cluster) {
+        return "a cluster has existed, but none of its members responds; " RESTORE_HINT
+               ". To start without data, stop all nodes, and empty their data directories";
+    }
+    if (join->request->config.join) {
+        return "no member responds, and --join forbids a new cluster; " RESTORE_HINT
+               ". To start without data, omit --join";
+    }
+    describe_bootstrap(join, text);
+    return text;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct auto_join *join = timer->data;
+    const struct ms_instant now = ms_clock_now();
+    char text[MS_ERR_TEXT_BYTES];
+    const char *reason = describe(join, text);
+
+    if (strcmp(reason, join->logged) != 0 ||
+        ms_clock_elapsed_ms(join->logged_at, now) >= REPEAT_MS) {
+        ms_log(MS_LOG_WARN, "waiting to become a member", MS_F_STR("reason", reason));
+        (void)snprintf(join->logged, sizeof(join->logged), "%s", reason);
+        join->logged_at = now;
+    }
+}
+
+/* ---- running ---- */
+
+static int run(struct auto_join *join, const struct auto_join_fds *fds)
+{
+    const uint64_t interval_ms = join->request->config.election_timeout_ms;
+
+    for (size_t i = 0; i < fds->listener_count; i++) {
+        const int rc = peers_add_listener(join->transport.peers, fds->listeners[i], join->err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    join->listed_count = join->transport.contact_count;
+    (void)uv_timer_start(&join->transport.timer, on_timer, interval_ms, interval_ms);
+    try_bootstrap(join);
+    (void)uv_run(&join->transport.loop, UV_RUN_DEFAULT);
+    return join->rc;
+}
+
+int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds *fds,
+                  uint64_t *next_step, struct ms_err *err)
+{
+    const struct ms_config *config = &request->config;
+    struct auto_join join = {.request = request,
+                             .list_hash = XXH3_64bits(config->members, strlen(config->members)),
+                             .may_join = request->removed_id == 0 && config->id != 0,
+                             .knows_cluster = request->removed_id != 0,
+                             .err = err};
+    const struct peers_events events = {.auto_respond = respond,
+                                        .auto_fill = fill_request,
+                                        .auto_received = on_response,
+                                        .ctx = &join};
+    int rc = ms_config_own_urls(config, join.own_urls);
+
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "this node has no peer URL");
+    }
+    rc = lookup_transport_init(&join.transport, config, &events, fds->bundle, err);
+    if (rc == MS_OK) {
+        rc = run(&join, fds);
+        *next_step = join.next_step;
+        lookup_transport_fini(&join.transport);
+    }
+    return rc;
+}

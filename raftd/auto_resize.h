@@ -1,0 +1,18 @@
+/*
+ * The client side of --resize-cluster, which runs in the lookup helper (lookup.h).
+ * raftd/member/auto_leader.h describes what the leader does.
+ */
+#ifndef METASTORE_RAFTD_AUTO_RESIZE_H
+#define METASTORE_RAFTD_AUTO_RESIZE_H
+
+#include "common/config/config.h"
+#include "common/err.h"
+
+/*
+ * Asks the leader to make its members match config->members, until they do. bundle_fd is borrowed,
+ * and holds the peer credentials if peers use TLS. Returns MS_ETIMEDOUT, with the reason, if the
+ * membership does not change for the request timeout.
+ */
+int auto_resize_run(const struct ms_config *config, int bundle_fd, struct ms_err *err);
+
+#endif

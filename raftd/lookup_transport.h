@@ -1,0 +1,42 @@
+/*
+ * The event loop and the peer transport of the lookup helper, which sends requests to the peers of
+ * a node that has no running raftd.
+ */
+#ifndef METASTORE_RAFTD_LOOKUP_TRANSPORT_H
+#define METASTORE_RAFTD_LOOKUP_TRANSPORT_H
+
+#include <stddef.h>
+#include <uv.h>
+
+#include "common/config/config.h"
+#include "common/err.h"
+#include "raftd/peer/peers.h"
+
+struct lookup_transport {
+    uv_loop_t loop;
+    uv_timer_t timer; /* For the owner's use. Its `data` is the `ctx` of the events. */
+    struct peers *peers;
+    struct peers_events events;
+    /* The nodes to ask, starting with config->members. The transport skips this node's entry. */
+    size_t contact_count;
+    struct peers_member contacts[MS_STATUS_MEMBERS_MAX];
+};
+
+/*
+ * Prepares to dial the other nodes in config->members. The caller runs the loop. `events` is
+ * copied, and needs neither `rejected` nor `node_down`. bundle_fd is borrowed, and holds the peer
+ * credentials if peers use TLS. After a failure, there is nothing to release.
+ */
+int lookup_transport_init(struct lookup_transport *transport, const struct ms_config *config,
+                          const struct peers_events *events, int bundle_fd, struct ms_err *err);
+
+/*
+ * Also dials the members in `conf`, as far as there is space, because the leader might not be in
+ * config->members. A new contact's id is its position in `contacts` plus one.
+ */
+void lookup_transport_add(struct lookup_transport *transport, const struct ms_conf_state *conf);
+
+/* Closes the connections and the loop. */
+void lookup_transport_fini(struct lookup_transport *transport);
+
+#endif

@@ -1,0 +1,312 @@
+#include "raftd/member/auto_leader.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "raftd/conf/membership.h"
+
+/*
+ * Number of election timeouts that a new learner has to start its workers. After that time, an
+ * unreachable learner no longer counts toward --max-learners, so that it cannot block other nodes.
+ */
+#define START_TIMEOUTS 10u
+
+struct step {
+    struct member_leader *leader;
+    const struct ms_conf_state *conf;
+    const struct auto_request *request;
+    struct auto_response *response;
+};
+
+static void explain(const struct step *step, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+static void explain(const struct step *step, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(step->response->text, sizeof(step->response->text), format, arguments);
+    va_end(arguments);
+}
+
+static bool is_voter(const struct ms_conf_member *member)
+{
+    return (member->flags & MS_CONF_VOTER) != 0;
+}
+
+static bool is_reachable(const struct step *step, const struct ms_conf_member *member)
+{
+    const struct member_service_options *options = step->leader->options;
+
+    return member->id == options->self ||
+           options->calls.is_connected(options->calls.ctx, member->id);
+}
+
+/* ---- changes ---- */
+
+/* Proposes the change that `goal` describes. Returns false if that is not possible now. */
+static bool propose(const struct step *step, struct member_goal *goal, uint64_t data_id)
+{
+    struct member_context context = {.data_id = data_id, .auto_promote = data_id != 0};
+    struct member_decision decision;
+    int rc;
+
+    if (member_leader_check(step->leader, goal, &decision) != MS_MEMBER_OK) {
+        explain(step, "%s", decision.text);
+        return false;
+    }
+    memcpy(context.peer_url, goal->peer_url, sizeof(context.peer_url));
+    rc = member_leader_propose(step->leader, &decision.change, &context);
+    if (rc != MS_OK) {
+        explain(step, "the leader cannot accept proposals now: %s", ms_status_text(rc));
+        return false;
+    }
+    explain(step, "the leader is %s member %" PRIu64,
+            goal->operation == MS_MEMBER_REMOVE ? "removing" : "adding", goal->id);
+    return true;
+}
+
+static bool remove_member(const struct step *step, const struct ms_conf_member *member,
+                          const char *reason)
+{
+    struct member_goal goal = {.operation = MS_MEMBER_REMOVE, .id = member->id};
+
+    if (!propose(step, &goal, 0)) {
+        return false;
+    }
+    ms_log(MS_LOG_WARN, "removing a member", MS_F_U64("member", member->id),
+           MS_F_STR("url", member->peer_url), MS_F_STR("reason", reason));
+    return true;
+}
+
+/*
+ * Adds a learner, or gives a data id to `reserved` if that is not NULL. A new member's id is the
+ * log index of the entry that adds it, so that no id is ever used twice.
+ */
+static bool add_learner(const struct step *step, const struct ms_conf_member *reserved,
+                        const char *urls, uint64_t data_id)
+{
+    struct member_goal goal = {.operation = MS_MEMBER_ADD_LEARNER,
+                               .id = step->leader->status.basic.last_index + 1};
+
+    while (membership_find(step->conf, goal.id) != NULL) {
+        goal.id++; /* An operator has chosen this id. */
+    }
+    if (reserved != NULL) {
+        goal = (struct member_goal){.operation = MS_MEMBER_UPDATE_URL, .id = reserved->id};
+    }
+    (void)snprintf(goal.peer_url, sizeof(goal.peer_url), "%.*s", MS_PEER_URL_BYTES - 1, urls);
+    if (!propose(step, &goal, data_id)) {
+        return false;
+    }
+    ms_log(MS_LOG_INFO, data_id != 0 ? "adding a node as a learner" : "reserving a member",
+           MS_F_U64("member", goal.id), MS_F_STR("url", urls));
+    return true;
+}
+
+/* ---- joining ---- */
+
+static size_t count_learners(const struct step *step)
+{
+    const struct member_leader *leader = step->leader;
+    const bool may_be_starting =
+        leader->joined_at.ns != 0 && ms_clock_elapsed_ms(leader->joined_at, leader->now) <
+                                         START_TIMEOUTS * leader->options->election_timeout_ms;
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < step->conf->member_count; i++) {
+        const struct ms_conf_member *member = &step->conf->members[i];
+
+        count += !is_voter(member) && member->data_id != 0 &&
+                 (may_be_starting || is_reachable(step, member));
+    }
+    return count;
+}
+
+static bool has_quorum(const struct step *step)
+{
+    size_t voters = 0;
+    size_t reachable = 0;
+
+    for (uint32_t i = 0; i < step->conf->member_count; i++) {
+        const struct ms_conf_member *member = &step->conf->members[i];
+
+        voters += is_voter(member);
+        reachable += is_voter(member) && is_reachable(step, member);
+    }
+    return reachable > voters / 2;
+}
+
+static bool replace(const struct step *step, const struct ms_conf_member *old)
+{
+    const struct member_service_callbacks *calls = &step->leader->options->calls;
+
+    if (is_reachable(step, old)) {
+        explain(step,
+                "member %" PRIu64 " has this node's peer URL and is still reachable; if this "
+                "persists, stop one of the two nodes",
+                old->id);
+        return false;
+    }
+    /* A removal that cannot be committed would take effect once the old data directory is back. */
+    if (!calls->is_established(calls->ctx) || !has_quorum(step)) {
+        explain(step, "the leader is checking which members are reachable");
+        return false;
+    }
+    return remove_member(step, old, "its node has a new data directory");
+}
+
+static bool join(const struct step *step)
+{
+    const struct auto_request *request = step->request;
+    const struct ms_conf_member *member = membership_find_urls(step->conf, request->urls);
+    const size_t learners = count_learners(step);
+
+    /*
+     * The sender has never run its workers. If a voter has the sender's data id, the sender is
+     * therefore an old copy of that voter's directory.
+     */
+    if (member != NULL &&
+        (is_voter(member) || (member->data_id != 0 && member->data_id != request->data_id))) {
+        return replace(step, member);
+    }
+    if (member != NULL && member->data_id != 0) {
+        step->response->is_done = true;
+    } else if (learners >= step->leader->options->max_learners) {
+        explain(step, "the cluster has %zu learner%s, which is the leader's --max-learners",
+                learners, learners == 1 ? "" : "s");
+    } else if (add_learner(step, member, request->urls, request->data_id)) {
+        step->leader->joined_at = step->leader->now;
+    }
+    return false;
+}
+
+/* ---- resizing ---- */
+
+static bool is_listed(const struct step *step, const struct ms_conf_member *member)
+{
+    char urls[MS_PEER_URL_BYTES];
+
+    for (const char *rest = step->request->urls; auto_codec_next_member(&rest, urls);) {
+        if (ms_peer_urls_overlap(urls, member->peer_url)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The comparison of a list with the membership. */
+struct comparison {
+    size_t voters; /* The number of listed voters. */
+    size_t reachable_voters;
+    const struct ms_conf_member *successor; /* A listed voter that is reachable. */
+    const struct ms_conf_member *learner;   /* A listed learner. */
+    const struct ms_conf_member *unlisted;  /* The member to remove next. */
+};
+
+/* Removing learners and then unreachable voters first never lowers the failure tolerance. */
+static int removal_rank(const struct step *step, const struct ms_conf_member *member)
+{
+    if (!is_voter(member)) {
+        return 0;
+    }
+    return is_reachable(step, member) ? 2 : 1;
+}
+
+static struct comparison compare(const struct step *step)
+{
+    struct comparison found = {0};
+
+    for (uint32_t i = 0; i < step->conf->member_count; i++) {
+        const struct ms_conf_member *member = &step->conf->members[i];
+
+        if (!is_listed(step, member)) {
+            if (found.unlisted == NULL ||
+                removal_rank(step, member) < removal_rank(step, found.unlisted)) {
+                found.unlisted = member;
+            }
+        } else if (!is_voter(member)) {
+            found.learner = member;
+        } else {
+            found.voters++;
+            if (is_reachable(step, member)) {
+                found.reachable_voters++;
+                found.successor = member;
+            }
+        }
+    }
+    return found;
+}
+
+/* Removes a voter, but only if the listed nodes can carry on without all the others. */
+static void shrink(const struct step *step, const struct comparison *found)
+{
+    const struct member_service_options *options = step->leader->options;
+    const struct ms_conf_member *self = membership_find(step->conf, options->self);
+
+    if (found->learner != NULL) {
+        explain(step, "%.120s is not a voter yet; start that node, or drop it from the list",
+                found->learner->peer_url);
+    } else if (found->successor == NULL || found->reachable_voters <= found->voters / 2) {
+        explain(step, "only %zu of the %zu listed members are reachable, which is not a quorum",
+                found->reachable_voters, found->voters);
+    } else if (self == NULL || is_listed(step, self)) {
+        (void)remove_member(step, found->unlisted, "--resize-cluster does not list it");
+    } else {
+        /* If the transfer fails, the next request starts another one. */
+        (void)options->calls.transfer(options->calls.ctx, found->successor->id);
+        explain(step, "leadership is being transferred to member %" PRIu64, found->successor->id);
+    }
+}
+
+static void resize(const struct step *step)
+{
+    const struct comparison found = compare(step);
+    char urls[MS_PEER_URL_BYTES];
+
+    if (found.voters == 0) {
+        explain(step, "none of the listed peer URLs belongs to a voter of the cluster");
+        return;
+    }
+    if (found.unlisted != NULL && !is_voter(found.unlisted)) {
+        (void)remove_member(step, found.unlisted, "--resize-cluster does not list it");
+        return;
+    }
+    for (const char *rest = step->request->urls; auto_codec_next_member(&rest, urls);) {
+        if (membership_find_urls(step->conf, urls) == NULL) {
+            (void)add_learner(step, NULL, urls, 0);
+            return;
+        }
+    }
+    if (found.unlisted != NULL) {
+        shrink(step, &found);
+    } else {
+        step->response->is_done = true;
+    }
+}
+
+bool auto_leader_step(struct member_leader *leader, const struct auto_request *request,
+                      struct auto_response *out)
+{
+    const struct member_service_callbacks *calls = &leader->options->calls;
+    const struct raft_basic_status *basic = &leader->status.basic;
+    const struct step step = {.leader = leader,
+                              .conf = calls->membership(calls->ctx),
+                              .request = request,
+                              .response = out};
+
+    if (basic->pending_conf_index > basic->applied || basic->lead_transferee != 0) {
+        explain(&step, "a membership change or a leadership transfer is in progress");
+        return false;
+    }
+    if (request->operation == AUTO_JOIN) {
+        return join(&step);
+    }
+    resize(&step);
+    return false;
+}

@@ -1,0 +1,30 @@
+/*
+ * The leader's side of automatic membership (raftd/peer/auto_codec.h).
+ *
+ * The leader compares a request with the applied membership, and starts at most one change. The
+ * sender repeats the request until nothing is left to do. Every change must pass the rules that
+ * apply to an operator's requests (rules.h).
+ *
+ * AUTO_JOIN removes the member that has the sender's peer URL, if there is one, and adds the sender
+ * as a learner that is promoted automatically. The learner's entry contains its data id, so no
+ * other data directory can ever act as that member.
+ *
+ * AUTO_RESIZE removes the members that are not listed. For each listed node that is not a member,
+ * it adds a reserved member: a learner without a data id. AUTO_JOIN gives that member to the node.
+ */
+#ifndef METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
+#define METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
+
+#include <stdbool.h>
+
+#include "raftd/member/leader.h"
+#include "raftd/peer/auto_codec.h"
+
+/*
+ * Implements member_service_handle_auto(). Sets either out->is_done or out->text. The caller must
+ * have refreshed `leader`.
+ */
+bool auto_leader_step(struct member_leader *leader, const struct auto_request *request,
+                      struct auto_response *out);
+
+#endif

@@ -1,0 +1,88 @@
+/*
+ * The request and the response of automatic membership (--auto-membership), and their encodings.
+ *
+ * A node that is not a member sends the same request to every node that it knows, again and again.
+ * Each node responds with its state, and the leader also takes one step towards the request's goal.
+ * Neither side remembers earlier requests, so either may crash at any time.
+ *
+ *   AUTO_REQUEST (little-endian)             AUTO_RESPONSE
+ *        0    1  operation                        0    1  state
+ *        1    1  zero                             1    1  is_done, 0 or 1
+ *        2    2  length of `target`               2    2  length of `text`
+ *        4    8  data id                          4    8  list_hash
+ *       12    .  `target`, then `urls`           12    8  index
+ *                                                20    .  `text`, then the membership, encoded
+ *                                                         as in common/conf_state.h
+ */
+#ifndef METASTORE_RAFTD_PEER_AUTO_CODEC_H
+#define METASTORE_RAFTD_PEER_AUTO_CODEC_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/conf_state.h"
+#include "common/config/config.h"
+#include "common/ipc/member_request.h"
+
+#define AUTO_REQUEST_BYTES_MAX  (12 + MS_PEER_URL_BYTES + MS_CONFIG_CLUSTER_BYTES)
+#define AUTO_RESPONSE_BYTES_MAX (20 + MS_MEMBER_TEXT_BYTES + MS_CONF_STATE_BYTES_MAX)
+
+/* The values of both enums are part of the peer wire protocol. Never renumber or reuse them. */
+enum auto_operation {
+    AUTO_QUERY = 1,  /* Change nothing. */
+    AUTO_JOIN = 2,   /* Make the sender a learner, in place of any member that has its URL. */
+    AUTO_RESIZE = 3, /* Make the members match a list. */
+};
+
+enum auto_state {
+    /* The responder is not the request's target. The address of a host name has changed. */
+    AUTO_OTHER_NODE = 1,
+    AUTO_EMPTY = 2, /* The responder has no data, and has seen no sign of a cluster. */
+    /* A cluster exists or existed, but the responder is not a running member of it. */
+    AUTO_OUTSIDE = 3,
+    /* In the remaining states, the responder is a member, and sends its membership. */
+    AUTO_LEADERLESS = 4,
+    AUTO_FOLLOWER = 5,
+    AUTO_LEADER = 6,
+};
+
+struct auto_request {
+    enum auto_operation operation;
+    uint64_t data_id;               /* For AUTO_JOIN: the id of the sender's data directory. */
+    char target[MS_PEER_URL_BYTES]; /* The peer URL of the node that the sender dialed. */
+    /*
+     * For AUTO_JOIN, the sender's peer URLs. For AUTO_RESIZE, the peer URLs of each wanted member,
+     * with a space between members. Otherwise empty.
+     */
+    char urls[MS_CONFIG_CLUSTER_BYTES];
+};
+
+struct auto_response {
+    enum auto_state state;
+    bool is_done;       /* True if the leader's membership fulfills the request. */
+    uint64_t list_hash; /* For AUTO_EMPTY: a hash of the responder's --initial-cluster. */
+    raft_index index;   /* The log index of `conf`. */
+    char text[MS_MEMBER_TEXT_BYTES]; /* Why the leader has not fulfilled the request yet. */
+    struct ms_conf_state conf;
+};
+
+/* Encodes a request into dst, which must hold AUTO_REQUEST_BYTES_MAX. Returns the length. */
+size_t auto_codec_encode_request(const struct auto_request *request, uint8_t *dst);
+
+/* Decodes a request and validates its URLs. Returns MS_EPROTO if it is malformed. */
+int auto_codec_decode_request(const uint8_t *data, size_t len_bytes, struct auto_request *out);
+
+/* Encodes a response into dst, which must hold AUTO_RESPONSE_BYTES_MAX. Returns the length. */
+size_t auto_codec_encode_response(const struct auto_response *response, uint8_t *dst);
+
+/* Decodes a response. Returns MS_EPROTO if it is malformed. */
+int auto_codec_decode_response(const uint8_t *data, size_t len_bytes, struct auto_response *out);
+
+/*
+ * Copies the peer URLs of the first member in *list to dst, and advances *list past them. The list
+ * has the format of auto_request.urls. Returns false at its end, or if the URLs are malformed.
+ */
+bool auto_codec_next_member(const char **list, char dst[static MS_PEER_URL_BYTES]);
+
+#endif

@@ -1,0 +1,32 @@
+/*
+ * The supervisor's part of --auto-membership and --resize-cluster. The lookup helper talks to the
+ * peers and decides what to do (raftd/auto_join.h). The supervisor changes the data directory.
+ */
+#ifndef METASTORE_SUPERVISOR_AUTO_MEMBERSHIP_H
+#define METASTORE_SUPERVISOR_AUTO_MEMBERSHIP_H
+
+#include <stdbool.h>
+
+#include "common/err.h"
+
+struct supervisor;
+
+/*
+ * Blocks until the node is a member, and records its id. Returns at once without --auto-membership,
+ * or if the data directory is that of a member. Meanwhile, client connections are closed at once.
+ *
+ * The listeners and the peer credentials must be ready. SIGTERM and SIGINT must be blocked. If one
+ * arrives, sets s->stop_signal_at and returns MS_EAGAIN.
+ */
+int auto_membership_wait(struct supervisor *s, struct ms_err *err);
+
+/*
+ * Marks the data directory as that of a removed member, and logs any failure. Returns true if this
+ * process can set up the node again in order to wait. Otherwise the next start waits.
+ */
+bool auto_membership_record_removal(struct supervisor *s);
+
+/* Runs --resize-cluster. Needs only s->program_fd and the metrics page, and no data directory. */
+int auto_membership_resize(struct supervisor *s, struct ms_err *err);
+
+#endif
