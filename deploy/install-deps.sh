@@ -2,7 +2,7 @@
 # Installs missing Debian packages without prompting.
 # Usage: install-deps.sh [--print] [SET | PACKAGE]...
 #
-# A SET names the packages for one task: build (the default), test, bench, fuzz or lint.
+# A SET names the packages for one task: build (the default), test, deb, image, dist, bench, fuzz or lint.
 # --print lists the missing packages without installing them. ROCKSDB=0 in the environment omits
 # RocksDB. H2O=static adds the tools that deploy/fetch-libh2o.sh needs.
 #
@@ -50,6 +50,9 @@ for argument in "${@:-build}"; do
     build) packages=$build ;;
     test) packages="$build libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
 libcurl4-openssl-dev python3-etcd3gw dpkg-dev" ;;
+    deb) packages="$build dpkg-dev" ;;
+    image) packages="$build python3 binutils ca-certificates" ;;
+    dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;
     bench) packages="$build python3 wrk nghttp2-client" ;;
     fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;

@@ -1,24 +1,25 @@
 #!/bin/sh
-# Builds a Debian package from an installed tree. Usage: make-deb.sh ROOT VERSION OUTPUT.deb
+# Builds the Debian packages metastore and metastore-etcd.
+# Usage: make-deb.sh ROOT VERSION OUTPUT-DIR [LIBH2O-SOURCE]
 #
-# The packaging files are in deploy/debian/. The package depends on the libraries that the program
-# links. RocksDB is loaded at run time. It is recommended if ROCKSDB_LIBRARY is set in the
-# environment.
+# ROOT is an installed tree, and the packaging files are in deploy/debian/. metastore depends on the
+# libraries that the program links. RocksDB is loaded at run time. It is recommended if
+# ROCKSDB_LIBRARY is set in the environment. LIBH2O-SOURCE is given if libh2o is linked statically.
+# SOURCE_DATE_EPOCH in the environment becomes the time of every file.
 set -eu
 umask 022
 root=$(realpath "$1")
 version=$2
-output=$3
-debian=$(dirname "$0")/debian
-doc=$root/usr/share/doc/metastore
-: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
-export SOURCE_DATE_EPOCH
+output=$(realpath "$3")
+libh2o=${4:-}
+debian=$(dirname "$(realpath "$0")")/debian
+units=$(cd "$root" && find . -path '*/systemd/system')
 
-strip --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
-install -D -m 644 "$debian/user.conf" "$root/lib/systemd/system/metastore.service.d/10-user.conf"
-install -m 644 "$debian/copyright" "$doc/copyright"
-ln -sf ../../common-licenses/Apache-2.0 "$doc/LICENSE" # README.md links to it
-cat >"$doc/changelog" <<END
+# The dpkg tools read and write debian/ in the current directory, so they run in a temporary one.
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+install -D -m 644 -t "$work/debian" "$debian/control"
+cat >"$work/debian/changelog" <<END
 metastore ($version) unstable; urgency=medium
 
   * Version $version.
@@ -26,25 +27,46 @@ metastore ($version) unstable; urgency=medium
  -- $(sed -n 's/^Maintainer: //p' "$debian/control")  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END
 
-install -d "$root/DEBIAN"
-install -m 755 "$debian/postinst" "$debian/prerm" "$debian/postrm" "$root/DEBIAN"
-echo /etc/metastore/metastore.ini >"$root/DEBIAN/conffiles"
+# Usage: build_package NAME TREE [OPTION OF dpkg-gencontrol]...
+build_package() (
+    name=$1
+    tree=$2
+    shift 2
+    install -D -m 644 -t "$tree/usr/share/doc/$name" "$debian/copyright"
+    gzip -9n <"$work/debian/changelog" >"$tree/usr/share/doc/$name/changelog.gz"
+    for script in "$debian/$name".p*; do
+        install -D -m 755 "$script" "$tree/DEBIAN/${script##*.}"
+    done
+    cd "$work"
+    dpkg-gencontrol -p"$name" -P"$tree" "$@"
+    cd "$tree"
+    find . -path ./DEBIAN -prune -o -path ./etc -prune -o -type f -printf '%P\0' |
+        LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums
+    chmod -R u=rwX,go=rX,a-s .
+    find . -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
+    dpkg-deb --root-owner-group -Zxz --build . "$output" >/dev/null
+)
 
-# The dpkg tools read and write debian/ in the current directory, so they run in a temporary one.
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-install -D -m 644 -t "$work/debian" "$debian/control" "$doc/changelog"
-gzip -9n "$doc/changelog" "$root"/usr/share/man/man1/*.1
+strip --remove-section=.comment --remove-section=.note "$root/usr/bin/metastore"
+gzip -9n "$root"/usr/share/man/man1/*.1
+install -D -m 644 "$debian/user.conf" "$root/$units/metastore.service.d/10-user.conf"
+ln -sf ../../common-licenses/Apache-2.0 "$root/usr/share/doc/metastore/LICENSE" # README.md links to it
+if [ -n "$libh2o" ]; then
+    install -D -m 644 -t "$root/usr/share/doc/metastore/licenses/h2o" "$libh2o/debian/copyright"
+fi
+install -d "$root/DEBIAN"
+echo /etc/metastore/metastore.ini >"$root/DEBIAN/conffiles"
 rocksdb=""
 if [ -n "${ROCKSDB_LIBRARY:-}" ]; then
     rocksdb=$(dpkg-query -S "*/$ROCKSDB_LIBRARY")
 fi
-(
-    cd "$work"
-    dpkg-shlibdeps "$root/usr/bin/metastore"
-    dpkg-gencontrol -P"$root" -Vrocksdb:Recommends="${rocksdb%%:*}"
-    cd "$root"
-    find lib usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums
-)
-chmod -R u=rwX,go=rX "$root"
-dpkg-deb --root-owner-group --build "$root" "$output"
+(cd "$work" && dpkg-shlibdeps "$root/usr/bin/metastore")
+build_package metastore "$root" -Vrocksdb:Recommends="${rocksdb%%:*}"
+
+rm "$work/debian/substvars"
+install -D -m 644 -t "$work/etcd/$units" "$debian/etcd.service"
+install -D -m 644 "$debian/metastore-etcd.lintian-overrides" "$work/etcd/usr/share/lintian/overrides/metastore-etcd"
+install -d "$work/etcd/usr/bin" "$work/etcd/usr/share/man/man1"
+ln -s metastore "$work/etcd/usr/bin/etcd"
+ln -s metastore.1.gz "$work/etcd/usr/share/man/man1/etcd.1.gz"
+build_package metastore-etcd "$work/etcd"

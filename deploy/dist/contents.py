@@ -61,14 +61,14 @@ def run(*command):
 
 @dataclasses.dataclass(frozen=True, order=True)
 class Package:
-    """A Debian package. `root` is the directory in which it is installed or unpacked."""
+    """A Debian package. `copyright` is the path of its copyright file."""
 
     name: str
     version: str
     architecture: str
     source: str
     source_version: str
-    root: Path = Path("/")
+    copyright: Path
 
     @property
     def license(self):
@@ -77,7 +77,7 @@ class Package:
 
     def license_files(self):
         """Returns {relative path: content} for the copyright file and the texts that it refers to."""
-        text = (self.root / "usr/share/doc" / self.name / "copyright").read_bytes()
+        text = self.copyright.read_bytes()
         files = {f"{self.name}/copyright": text}
         for name in re.findall(rb"/usr/share/common-licenses/([\w.-]*\w)", text):
             path = Path("/usr/share/common-licenses", name.decode())
@@ -89,7 +89,14 @@ class Package:
 @functools.cache
 def installed_package(name):
     """Returns the installed package with this name."""
-    return Package(*run("dpkg-query", "--show", f"--showformat={PACKAGE_FIELDS}", name).split("\t"))
+    fields = run("dpkg-query", "--show", f"--showformat={PACKAGE_FIELDS}", name).split("\t")
+    return Package(*fields, Path("/usr/share/doc", fields[0], "copyright"))
+
+
+def source_package(directory):
+    """Returns the source package that is unpacked in the directory."""
+    name, version = re.match(r"(\S+) \((\S+)\)", (directory / "debian/changelog").read_text("utf-8")).groups()
+    return Package(name, version, "source", name, version, directory / "debian/copyright")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -33,7 +33,7 @@ class Release:
         self.executable = scratch / "metastore"
         contents.run("strip", "--remove-section=.comment", "-o", self.executable, options.executable)
         self.libraries = contents.find_libraries(self.executable, options.dlopen)
-        self.static_packages = []
+        self.static_packages = [contents.source_package(directory) for directory in options.static]
         self.tarball_libraries = [library for library in self.libraries if not library.is_glibc]
         self.tarball_packages = sorted({*self.static_packages, *(library.package for library in self.tarball_libraries)})
         self.image_packages = sorted({*self.static_packages, *(library.package for library in self.libraries),
@@ -111,6 +111,7 @@ def main():
     parser.add_argument("--executable", type=Path, required=True)
     parser.add_argument("--output", type=Path, required=True, help="directory for the results")
     parser.add_argument("--dlopen", type=Path, action="append", default=[], help="library that is loaded at run time")
+    parser.add_argument("--static", type=Path, action="append", default=[], help="source of a statically linked library")
     parser.add_argument("--prefix", type=Path, help="installed tree for the tarball")
     parser.add_argument("--deb", type=Path, nargs="+", help="Debian packages, starting with the main one")
     options = parser.parse_args()

@@ -1,0 +1,38 @@
+"""Runs the tarball in a minimal Debian 13, whose root directory DEBIAN_13 names."""
+import os
+import re
+from pathlib import Path
+
+from container import ENGINES, ContainerTest, dist_file, prepare_namespaces, run
+
+HOME = "/opt/any directory"
+GLIBC = r"/(ld-linux.*|libc\.so\.6|libm\.so\.6|libpthread\.so\.0)$"
+
+
+class TarballTest(ContainerTest):
+    root = Path(os.environ["DEBIAN_13"])
+    settings = {"Env": ["PATH=/usr/local/bin:/usr/bin"], "WorkingDir": "/srv"}
+
+    @classmethod
+    def setUpClass(cls):
+        prepare_namespaces()
+        home = cls.root / HOME[1:]
+        home.mkdir()
+        run("tar", "-xf", dist_file("*.tar.gz"), "--strip-components=1", "-C", home)
+        for path in ("bin/metastore", "bin/metastorectl", "lib/metastore/etcd"):
+            (cls.root / "usr/local/bin" / Path(path).name).symlink_to(f"{HOME}/{path}")
+
+    def test_lifecycle_through_links(self):
+        for engine in ENGINES:
+            with self.variant(engine=engine):
+                options = {"uid": 4242, "shm": "1g", "volumes": {"/srv": self.make_volume(engine)}}
+                container = self.check_lifecycle(lambda: self.start("metastore", "--storage", engine, **options))
+                self.assertEqual(container.execute("metastorectl", "get", "/first"), "1\n")
+                self.assertIn("etcd Version", container.execute("etcd", "--version"))
+
+                # Even a minimal system has some of the libraries, but only its glibc may be used.
+                maps = "".join(Path(f"/proc/{pid}/maps").read_text() for pid in container.workers().values())
+                libraries = set(re.findall(r" (/.*\.so[.\d]*)$", maps, re.MULTILINE))
+                self.assertEqual([path for path in libraries if HOME not in path and not re.search(GLIBC, path)], [])
+                self.assertEqual(any("librocksdb" in path for path in libraries), engine == "rocksdb")
+                self.assertEqual(container.stop(), 0)
