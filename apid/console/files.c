@@ -18,7 +18,9 @@
     X(diff, js, SCRIPT)     \
     X(dom, js, SCRIPT)      \
     X(editor, js, SCRIPT)   \
+    X(events, js, SCRIPT)   \
     X(format, js, SCRIPT)   \
+    X(health, js, SCRIPT)   \
     X(hex, js, SCRIPT)      \
     X(history, js, SCRIPT)  \
     X(keys, js, SCRIPT)     \

@@ -8,30 +8,37 @@ import {scenario} from './fixture.mjs';
 
 const row = (page, name) => page.getByRole('row', {name: new RegExp(`^${name}`)});
 
-scenario('the leader shows lag and restarts', async ({page, cluster, open, see, inspect}) => {
+scenario('a follower shows the status, lag, version and size of all members', async (tools) => {
+    const {page, cluster, open, see, inspect} = tools;
     const [leader, follower, lost] = await cluster.leaderFirst();
+    const {metastore} = JSON.parse(await leader.send('GET', '/version'));
+    const shows = ({id}, text) => row(page, `node ${id} .*${text}`).waitFor();
+    const serving = `reachable up to date ${metastore} [\\d.]+ \\w*B`;
 
-    await open('#cluster', leader);
+    await open('#cluster', follower);
     await see(/^for \d+ s, in term \d/);
-    await see('up to date', row(page, `node ${lost.id}`));
-    await lost.kill();
-    await leader.killWorker('storaged');
-    for (let i = 0; i < 25; i++) await leader.put(`/${i}`, 'x');
-    await see(/unreachable 2[5-9] entries behind/, row(page, `node ${lost.id}`));
-    await see('up to date', row(page, `node ${follower.id}`));
+    await shows(leader, `leader ${serving}`);
+    await shows(lost, `voter ${serving}`);
+    await follower.killWorker('storaged');
     await row(page, 'storaged WAL and storage 1 [\\d.]+ m?s').waitFor();
+    await lost.whileStopped('storaged', async () => {
+        for (let i = 0; i < 25; i++) await leader.put(`/${i}`, 'x');
+        await shows(lost, '2[5-9] entries');
+    });
+    await lost.kill();
+    await shows(lost, 'unreachable last heard \\d+ s ago – – –');
+    await shows(follower, `voter ${serving}`);
     await inspect('cluster');
 }, {size: 3});
 
 scenario('a leadership transfer can be started from a follower', async (tools) => {
     const {cluster, open, see, press, confirm} = tools;
-    const [leader, follower] = await cluster.leaderFirst();
+    const [, follower] = await cluster.leaderFirst();
 
     await open('#cluster', follower);
     await press(`Make leader: node ${follower.id}`);
-    await confirm(`Continue on node ${leader.id}`);
     await confirm('Transfer leadership');
-    await see(`node ${leader.id} · follower`);
+    await see(`node ${follower.id} · leader`);
     await see(`Node ${follower.id} is now the leader`);
     assert.equal((await follower.status()).node.state, 'leader');
 }, {size: 3});
@@ -69,7 +76,7 @@ scenario('a dead node links to another member, and a lost leader is reported', a
 
     await first.put('/a', 'one');
     await open('#keys:/a', first);
-    await see('follower');
+    await see(`node ${first.id} · follower`);
     await first.kill();
     await see('This node has not responded since');
     await inspect('dead');
@@ -80,7 +87,7 @@ scenario('a dead node links to another member, and a lost leader is reported', a
     await see('Saved /a');
 
     await leader.kill();
-    await see('This node has no leader');
+    await see('Without a leader, this node rejects writes');
     await page.reload();
     await see('version 2');
     await value.fill('three');

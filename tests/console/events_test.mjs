@@ -1,55 +1,65 @@
 /*
- * Tests a browser's native EventSource against the node, without any console code.
+ * Tests the Events screen.
  */
 import assert from 'node:assert/strict';
+import {readFileSync} from 'node:fs';
 
 import {scenario} from './fixture.mjs';
 import {eventually} from './nodes.mjs';
 
-/** Opens an EventSource on the node's origin. Returns a function that reports what it received. */
-async function follow(page, node) {
-    await node.put('/favicon.ico', ''); /* avoids a 404 error in the browser's log */
-    await page.goto(`${node.url}/livez`);
-    await page.evaluate(() => new Promise((resolve) => {
-        const source = new EventSource('/key?watch=true');
-        const seen = window.seen = {connections: 0, values: []};
+const rows = (page, name) => page.getByRole('row', {name});
 
-        source.onopen = () => resolve(seen.connections++);
-        source.addEventListener('put', ({data}) => seen.values.push(atob(JSON.parse(data).value)));
-    }));
-    return () => page.evaluate(() => window.seen);
-}
+scenario('an election is listed with its cause and its local time', async (tools) => {
+    const {page, cluster, open, see, inspect} = tools;
+    const [leader, follower] = await cluster.leaderFirst();
 
-scenario('an EventSource misses nothing when storaged is killed', async ({page, node, report}) => {
-    const seen = await follow(page, node);
-    const values = [];
+    await open('#events', follower);
+    await see('Times are in your time zone, America/St_Johns');
+    await follower.killWorker('storaged');
+    await rows(page, /Worker · error .*storaged/).waitFor();
+    const killedMs = Date.now();
 
-    async function write() {
-        values.push(`${values.length}`);
-        await node.put('/key', values.at(-1));
+    await leader.kill();
+    const election = rows(page, new RegExp(`Election.* elected leader.* member ${leader.id}\\b`));
+
+    await election.first().waitFor();
+    const time = await election.first().getByRole('cell').first().textContent();
+    const timeMs = Date.parse(time.replace(' ', 'T').replace(' ', ''));
+
+    assert.match(time, / -0[23]:30$/);
+    assert.ok(timeMs >= killedMs && timeMs <= Date.now(), time);
+    assert.match(await election.first().getByRole('cell').nth(2).textContent(), /^[a-z ]+$/);
+    await inspect('events');
+
+    await page.getByLabel('Kind').selectOption('Election');
+    await rows(page, /storaged/).waitFor({state: 'detached'});
+    await follower.kill();
+    await see('The events cannot be loaded');
+    await follower.start();
+    await page.reload();
+    await see(time);
+    assert.equal(await rows(page, /storaged/).count(), 0);
+    await page.getByLabel('Kind').selectOption('Quarantine');
+    await see('This node has recorded no events of this kind');
+}, {size: 3, requestsFail: true, timezoneId: 'America/St_Johns'});
+
+scenario('older events are loaded on request', async ({page, node, open, press}) => {
+    for (let i = 0; i < 60; i++) {
+        for (const action of ['ACTIVATE', 'DEACTIVATE']) {
+            await node.call('maintenance/alarm', {action, alarm: 'NOSPACE', memberID: 1});
+        }
     }
-
-    for (let kills = 0; kills < 5; kills++) {
-        let isKilled = false;
-        const killing = node.killWorker('storaged').finally(() => isKilled = true);
-
-        while (!isKilled) await write();
-        await killing;
-        for (let i = 0; i < 100; i++) await write();
-    }
-    await eventually(async () => assert.deepEqual(await seen(), {connections: 1, values}));
-    assert.equal((await node.status()).workers.find(({name}) => name === 'storaged').restarts, 5);
-    report(`${values.length} writes`);
+    await open('#events:alarm');
+    await eventually(async () => assert.equal(await rows(page, /NOSPACE/).count(), 100));
+    await press('Show older');
+    await eventually(async () => assert.equal(await rows(page, /NOSPACE/).count(), 120));
 });
 
-scenario('an EventSource resumes without gaps when apid is killed', async ({page, node}) => {
-    const seen = await follow(page, node);
+scenario('the filter offers every kind that a node records', async ({page, open}) => {
+    const header = readFileSync(new URL('../../common/event.h', import.meta.url), 'utf8');
 
-    await node.put('/key', 'before');
-    await node.killWorker('apid');
-    await eventually(async () =>
-        assert.match(`${await node.send('GET', '/metrics')}`, /restarts_total\{worker="apid"\} 1/));
-    await node.put('/key', 'between');
-    await eventually(async () =>
-        assert.deepEqual(await seen(), {connections: 2, values: ['before', 'between']}));
-}, {requestsFail: true});
+    await open('#events');
+    assert.deepEqual(
+        await page.getByRole('option').evaluateAll((options) => options.map(({value}) => value)),
+        ['', ...[...header.matchAll(/^ +X\(\w+, +"(\w+)"/gm)].map(([, name]) => name)]);
+});

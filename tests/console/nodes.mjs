@@ -49,8 +49,8 @@ class Node {
         this.peerUrl = `http://127.0.0.1:${peerPort}`;
     }
 
-    /** Starts the node and waits until it is ready. Reuses the previous options by default. */
-    async start(options = this.options) {
+    /** Starts the node and waits until probe succeeds. Reuses the previous options by default. */
+    async start(options = this.options, probe = '/readyz') {
         const port = new URL(this.url).port;
 
         this.options = options;
@@ -60,7 +60,7 @@ class Node {
             {stdio: ['ignore', 'ignore', 'pipe']});
         this.#child.stderr.on('data', (text) => this.log += text);
         this.#exit = once(this.#child, 'close');
-        await eventually(() => this.send('GET', '/readyz'));
+        await eventually(() => this.send('GET', probe));
     }
 
     /** Restarts the node with a self-signed TLS certificate. */
@@ -92,11 +92,27 @@ class Node {
         return run(process.env.MS_CTL, ['--endpoints', this.url, ...args]);
     }
 
-    async killWorker(name) {
+    async #pidOf(name) {
         const {pid} = (await this.status()).workers.find((worker) => worker.name === name);
 
         assert.ok(pid > 0, `${name} is not running`);
-        process.kill(pid, 'SIGKILL');
+        return pid;
+    }
+
+    async killWorker(name) {
+        process.kill(await this.#pidOf(name), 'SIGKILL');
+    }
+
+    /** Suspends a worker while body runs, and also the supervisor, which would replace it. */
+    async whileStopped(name, body) {
+        const pids = [this.#child.pid, await this.#pidOf(name)];
+
+        pids.forEach((pid) => process.kill(pid, 'SIGSTOP'));
+        try {
+            await body();
+        } finally {
+            pids.toReversed().forEach((pid) => process.kill(pid, 'SIGCONT'));
+        }
     }
 
     /** Sends a request, asserts that it succeeds, and returns the response body. */
@@ -161,6 +177,11 @@ export class Cluster {
         const urls = this.nodes.map(({peerUrl}) => peerUrl).join(',');
 
         await Promise.all(this.nodes.map((one) => one.start(['--id', one.id, '--cluster', urls])));
+    }
+
+    /** Creates a directory that is removed together with the cluster. */
+    makeDirectory(name) {
+        return this.#dir[name] = mkdtempSync(`${tmpdir()}/metastore-console-${name}-`);
     }
 
     async leaderFirst() {

@@ -3,6 +3,7 @@
  *
  * If the node requires a login, a request waits until the user has logged in and is then sent again.
  */
+import {fromText} from './bytes.js';
 import {session} from './session.js';
 
 /** Longer than the node's default request timeout, so that the node's own error arrives first. */
@@ -85,9 +86,9 @@ async function send(path, options, toError = (text) => new ServerError(text)) {
     throw response.status === 401 ? new TokenError(error) : toError(error);
 }
 
-const post = (path, messages, token, signal) => send(`/v3/${path}`, {
+const post = (path, messages, token, signal, scheme = 'Bearer') => send(`/v3/${path}`, {
     method: 'POST',
-    headers: {'Content-Type': 'application/json', ...token && {Authorization: `Bearer ${token}`}},
+    headers: {'Content-Type': 'application/json', ...token && {Authorization: `${scheme} ${token}`}},
     body: messages.map((message) => JSON.stringify(message)).join('\n'),
     signal,
 }, (text) => errorOf(text, path, token));
@@ -119,6 +120,23 @@ export async function call(path, message = {}, limits = {}) {
     }
 }
 
+/**
+ * Returns the cluster's health summary, or null if that fails too. Issuing a token may require a
+ * quorum, but checking a password does not.
+ */
+async function summaryWithPassword(name, password) {
+    const credentials = btoa(fromText(`${name}:${password}`));
+
+    try {
+        const response = await post('admin/status', [{}], credentials, withDeadline(), 'Basic');
+
+        return (await response.json().catch(rethrow)).health.summary;
+    } catch (error) {
+        if (!isRemote(error)) throw error;
+        return null;
+    }
+}
+
 /** Checks a password and returns a token. */
 export async function authenticate(name, password) {
     try {
@@ -126,8 +144,14 @@ export async function authenticate(name, password) {
 
         return (await response.json().catch(rethrow)).token;
     } catch (error) {
-        if (!error.message.includes('authentication failed')) throw error;
-        throw new Error('The user name or the password is wrong.');
+        if (error.message.includes('authentication failed')) {
+            throw new Error('The user name or the password is wrong.');
+        }
+        const summary =
+            /no leader|timed out/.test(error.message) && await summaryWithPassword(name, password);
+
+        if (!summary) throw error;
+        throw new Error(`This node needs a quorum to log you in. The cluster's state is ${summary}.`);
     }
 }
 

@@ -1,15 +1,16 @@
 /*
- * Application shell: routes between screens, and shows the node's status and any warning banner.
+ * Application shell: routes between screens, and shows the cluster's health and any warnings.
  */
 import {access} from './access.js';
 import {isAbort, isRemote} from './api.js';
 import {openCluster} from './cluster.js';
 import {h, render} from './dom.js';
-import {clock} from './format.js';
+import {openEvents} from './events.js';
+import {healthPanel} from './health.js';
 import {openKeys} from './keys.js';
 import {openLeases} from './leases.js';
 import {account, askToLogIn} from './login.js';
-import {consoleOf, monitor} from './monitor.js';
+import {monitor} from './monitor.js';
 import {openOverview} from './overview.js';
 import {session} from './session.js';
 import {openUsers} from './users.js';
@@ -25,6 +26,7 @@ const SCREENS = [
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
     {name: 'leases', title: 'Leases', icon: 'clock', open: openLeases},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
+    {name: 'events', title: 'Events', icon: 'events', open: openEvents},
     {name: 'users', title: 'Users', icon: 'user', open: openUsers},
 ];
 
@@ -46,16 +48,17 @@ function route() {
         render(byId('screens'), SCREENS.map((each) =>
             h('a', {href: `#${each.name}`, 'aria-current': each === screen && 'page'},
                 icon(each.icon), each.title)));
+        drawStatus();
     }
     shown.go?.(argument);
 }
 
-function statusBadge({node, downSinceMs}) {
-    if (downSinceMs) return badge('not responding', 'bad');
+function statusBadge({node, isLoading, isCurrent}) {
+    if (!isCurrent) return !isLoading && badge('not responding', 'bad');
     if (!node.leader) return badge(`node ${node.self} · no leader`, 'warn');
-    const role = node.leader === node.self ? 'leader' : 'follower';
+    const isLearner = node.members.some((member) => member.id === node.self && member.isLearner);
 
-    return badge(`node ${node.self} · ${role}`, 'good');
+    return badge(`node ${node.self} · ${isLearner ? 'learner' : node.state}`);
 }
 
 function securityWarning({node}) {
@@ -68,29 +71,10 @@ function securityWarning({node}) {
             'authentication, so anyone who can reach it can read and change all data.');
 }
 
-function banner({node, downSinceMs}) {
-    const others = node?.members.filter(({id, clientUrl}) => id !== node.self && clientUrl) ?? [];
-    const links = others.length > 0 && h('div.bar', others.map((member) =>
-        h('a.button', {href: consoleOf(member)}, `Switch to node ${member.id}`)));
-
-    if (downSinceMs) {
-        return notice('bad', `This node has not responded since ${clock(downSinceMs)}.`,
-            'The data shown may be out of date. The page reconnects automatically.', links);
-    }
-    if (!node.leader) {
-        return notice('warn', 'This node has no leader.', 'Writes will fail until it can ',
-            'reach a quorum of voters. The keys shown may be out of date.', links);
-    }
-    if (node.metrics.sum('log_stalled')) {
-        return notice('bad', 'The disk of this node is stalled.', links);
-    }
-    if (node.metrics.sum('raft_quorum_stalled')) {
-        return notice('bad', 'Writes are stalled: a quorum is not persisting them.', links);
-    }
-    if (node.metrics.sum('outage')) {
-        return notice('bad', 'This node cannot serve current data.', links);
-    }
-    return node.alarms.length > 0 && notice('bad', 'Writes are being rejected:', node.alarms);
+function drawStatus() {
+    render(byId('node'), statusBadge(monitor));
+    render(byId('health'), healthPanel({isLanding: shown.screen === SCREENS[0]}));
+    render(byId('banner'), securityWarning(monitor));
 }
 
 function switchTheme() {
@@ -107,10 +91,7 @@ addEventListener('unhandledrejection', (event) => {
     if (!isAbort(event.reason)) toast(event.reason.message, {tone: 'bad'});
 });
 addEventListener('hashchange', route);
-monitor.addEventListener('poll', () => {
-    render(byId('node'), statusBadge(monitor));
-    render(byId('banner'), banner(monitor), securityWarning(monitor));
-});
+monitor.addEventListener('poll', drawStatus);
 access.run();
 session.addEventListener('required', () => askToLogIn({isRequired: true}));
 session.addEventListener('change', () => render(byId('account'), account()));

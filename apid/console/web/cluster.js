@@ -4,48 +4,31 @@
 import {call} from './api.js';
 import {h, render} from './dom.js';
 import {count, duration, latency, plural, size} from './format.js';
+import {lastBackup} from './health.js';
 import {WORKERS} from './metrics.js';
 import {consoleOf, monitor} from './monitor.js';
 import {badge, button, card, confirmDialog, field, heading, icon, notice, table, tile, toast}
     from './widgets.js';
 
 const WORKER_ROLES = {apid: 'client API', raftd: 'Raft consensus', storaged: 'WAL and storage'};
+const COLUMNS = ['Member', 'Role', 'Status', 'Lag', 'Version', 'Size', 'URLs', 'Actions'];
 
-const memberById = (id) => monitor.node.members.find((member) => member.id === id);
 const voterCount = () => monitor.node.members.filter(({isLearner}) => !isLearner).length;
 const quorum = (voters) => `${Math.floor(voters / 2) + 1} of ${voters}`;
 const newQuorum = (voters) => `The quorum will be ${quorum(voters)} voters.`;
 
 /* ---- membership changes ---- */
 
-/** Only the leader accepts this call, so any other member redirects to the leader's console. */
-function transferLeadership({id}) {
-    const {self, leader} = monitor.node;
-    const title = `Transfer leadership to node ${id}?`;
-    const effect = h('p', `Node ${leader} will bring node ${id} up to date and step down. `,
-        'Writes pause briefly, and none are lost.');
-
-    if (leader !== self) {
-        const leaderUrl = consoleOf(memberById(leader), `#cluster:lead=${id}`);
-
-        confirmDialog({
-            title,
-            body: [effect, h('p', 'You must confirm this in the console of the current leader.')],
-            verb: `Continue on node ${leader}`,
-            act: () => location.assign(leaderUrl),
-        });
-        return;
-    }
-    confirmDialog({
-        title,
-        body: effect,
-        verb: 'Transfer leadership',
-        async act() {
-            await call('maintenance/transfer-leadership', {targetID: id});
-            toast(`Node ${id} is now the leader.`);
-        },
-    });
-}
+const transferLeadership = ({id}) => confirmDialog({
+    title: `Transfer leadership to node ${id}?`,
+    body: h('p', `Node ${monitor.node.leader} will bring node ${id} up to date and step down. `,
+        'Writes pause briefly, and none are lost.'),
+    verb: 'Transfer leadership',
+    async act() {
+        await call('admin/member', {operation: 'TRANSFER_LEADERSHIP', ID: id});
+        toast(`Node ${id} is now the leader.`);
+    },
+});
 
 function add() {
     const url = h('input.mono', {type: 'url', required: true, placeholder: 'http://HOST:PORT'});
@@ -97,41 +80,50 @@ const remove = ({id, isLearner}) => confirmDialog({
 /* ---- rendering ---- */
 
 function actions(member, {leader}) {
-    const disabled = !leader || monitor.downSinceMs !== null;
+    const disabled = !leader || !monitor.isCurrent;
     const action = (label, act, tone) => button(label, () => act(member),
         {disabled, class: tone, 'aria-label': `${label}: node ${member.id}`});
 
     return h('div.bar.end',
         member.isLearner && action('Promote', promote),
-        !member.isLearner && member.id !== leader && action('Make leader', transferLeadership),
+        !member.isLearner && member.id !== leader && member.reachability !== 'unreachable' &&
+            action('Make leader', transferLeadership),
         (member.isLearner || voterCount() > 1) && action('Remove', remove, 'bad'));
 }
 
-/** Renders a member's replication lag. Only the leader has this metric. */
-function lag({id}, {metrics, leader, self}) {
-    const where = ({member}) => member === id;
-    const entries = metrics.all('member_lag_entries', where)[0]?.value;
-    const behind = entries > 0 && `${plural(entries, 'entry', 'entries')} behind`;
-
-    if (entries === undefined) {
-        return leader !== self && leader !== id && memberById(leader)?.clientUrl
-            ? h('a', {href: consoleOf(memberById(leader))}, 'view on leader') : '–';
+function statusOf({reachability, problems, silentSeconds}) {
+    if (!monitor.isCurrent || reachability === 'unknown') return badge('unknown');
+    if (reachability === 'one_way') return badge('one direction only', 'bad');
+    if (reachability !== 'reachable') {
+        return [badge(reachability, 'bad'),
+            silentSeconds >= 0 && h('p.muted', `last heard ${duration(silentSeconds)} ago`)];
     }
-    if (!metrics.sum('member_connected', where)) return [badge('unreachable', 'bad'), ' ', behind];
-    return behind || badge('up to date', 'good');
+    return problems.length === 0 ? badge('reachable', 'good')
+        : ['reachable', ...problems].map((name) => h('p', badge(name.replaceAll('_', ' '), 'warn')));
+}
+
+function lagOf({lag}) {
+    if (!monitor.isCurrent || Number.isNaN(lag)) return '–';
+    return lag > 0 ? plural(lag, 'entry', 'entries') : 'up to date';
 }
 
 const memberRow = (member, node) => [
     [
         h('strong', `node ${member.id}`),
-        member.name && member.name !== `node${member.id}` && ` · ${member.name}`,
         member.id === node.self && h('span.muted', ' · this node'),
+        member.name && member.name !== `node${member.id}` && h('p', member.name),
     ],
-    member.id === node.leader
+    member.id === node.leader && monitor.isCurrent
         ? badge('leader', 'accent') : badge(member.isLearner ? 'learner' : 'voter'),
-    lag(member, node),
-    member.clientUrl ? h('a.mono', {href: consoleOf(member)}, member.clientUrl) : '–',
-    h('span.mono', member.peerUrl),
+    statusOf(member),
+    lagOf(member),
+    member.version ?? '–',
+    size(member.sizeBytes),
+    [
+        member.clientUrl && h('p', h('span.muted', 'client '),
+            h('a.mono', {href: consoleOf(member)}, member.clientUrl)),
+        h('p', h('span.muted', 'peer '), h('span.mono', member.peerUrl)),
+    ],
     actions(member, node),
 ];
 
@@ -147,17 +139,25 @@ function startHint({id, peerUrl}, members) {
         'usual options plus:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
 }
 
-function tiles({leader, term, members, version, metrics}) {
+function leaderTile({leader, term, state, metrics}) {
     const ledFor = metrics.timeMs / 1000 - metrics.sum('raft_leader_since_timestamp_seconds');
     const hasLeader = leader && metrics.sum('etcd_server_has_leader');
 
+    if (!monitor.isCurrent || state === 'unknown') return tile('Leader', 'unknown');
+    return tile('Leader', leader ? `node ${leader}` : 'none',
+        hasLeader ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election');
+}
+
+function tiles(node) {
+    const {members, version, metrics} = node;
+
     return h('dl.tiles',
-        tile('Leader', leader ? `node ${leader}` : 'none',
-            hasLeader ? `for ${duration(ledFor)}, in term ${term}` : 'waiting for an election'),
+        leaderTile(node),
         tile('Members', count(members.length), `Quorum: ${quorum(voterCount())}`),
         tile('Keys', count(metrics.sum('etcd_debugging_mvcc_keys_total')),
             `revision ${count(metrics.sum('etcd_debugging_mvcc_current_revision'))}`),
-        tile('Data', size(metrics.sum('store_bytes')), `${version.storage} engine`));
+        tile('Data', size(metrics.sum('etcd_mvcc_db_total_size_in_bytes')),
+            `${version.storage} engine`));
 }
 
 const workers = (metrics) => table(['Worker', 'Role', 'Restarts', 'Total downtime'],
@@ -171,8 +171,10 @@ function sizes(metrics) {
     const gap = (high, low) => Math.max(0, metrics.sum(high) - metrics.sum(low));
     const entries = (number) => plural(number, 'entry', 'entries');
     const rows = {
+        'Used by the engine': size(metrics.sum('store_bytes')),
         'Data size limit': size(metrics.sum('store_limit_bytes') || NaN),
         'Memory (all processes)': size(metrics.sum('process_resident_memory_bytes') || NaN),
+        'Last backup': lastBackup(metrics),
         'Retained history': plural(gap('etcd_debugging_mvcc_current_revision',
             'etcd_debugging_mvcc_compact_revision'), 'revision'),
         'Log since the last snapshot': entries(gap('log_last_index', 'snapshot_index')),
@@ -185,8 +187,6 @@ function sizes(metrics) {
 }
 
 export function openCluster(element, signal) {
-    let transferee;
-
     function draw() {
         const {node} = monitor;
         const {self, leader, members, version, metrics} = node;
@@ -197,22 +197,13 @@ export function openCluster(element, signal) {
                 button([icon('plus'), 'Add member'], add, {class: 'primary', disabled: !leader})),
             tiles(node),
             card('Members', null,
-                table(['Member', 'Role', 'Lag', 'Client URL', 'Peer URL', 'Actions'],
-                    members.map((member) => memberRow(member, node))),
-                leader && members.filter(({clientUrl}) => !clientUrl)
+                h('div.members', table(COLUMNS, members.map((member) => memberRow(member, node)))),
+                leader && members.filter(({clientUrl}) => clientUrl === null)
                     .map((member) => startHint(member, members))),
             h('div.pairs',
                 card(`Workers on node ${self}`, null, workers(metrics)),
                 card(`Resource usage on node ${self}`, null, sizes(metrics))));
-        if (leader && memberById(transferee)) {
-            history.replaceState(null, '', '#cluster');
-            transferLeadership(memberById(transferee));
-            transferee = null;
-        }
     }
 
     monitor.subscribe(draw, signal);
-    return (argument) => {
-        transferee = new URLSearchParams(argument).get('lead');
-    };
 }

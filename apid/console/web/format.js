@@ -22,6 +22,19 @@ export const size = inUnits({B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB
 export const latency = inUnits({µs: 1e-6, ms: 1e-3, s: 1});
 export const clock = (timeMs) => new Date(timeMs).toLocaleTimeString('en-GB');
 
+/** Formats a time in the browser's time zone, as in "2026-12-26 10:04:00.123 +01:00". */
+export function dateAndTime(timeMs) {
+    const offset = -new Date(timeMs).getTimezoneOffset();
+    const iso = (ms) => new Date(ms).toISOString();
+    const zone = (offset < 0 ? '-' : '+') + iso(Math.abs(offset) * 60000).slice(11, 16);
+
+    return `${iso(timeMs + offset * 60000).slice(0, -1).replace('T', ' ')} ${offset ? zone : 'UTC'}`;
+}
+
+/** Makes a sentence of a message from the node. Names of programs keep their case. */
+export const sentence = (text) =>
+    `${text.replace(/^(?!apid|raftd|storaged|metastore)./, (letter) => letter.toUpperCase())}.`;
+
 /** Formats a lease ID, given in decimal, as etcdctl does. IDs are signed and have 64 bits. */
 export function leaseName(id) {
     const number = BigInt(id);

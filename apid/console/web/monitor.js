@@ -1,30 +1,68 @@
 /*
  * Polls the node's status and metrics while the page is open, regardless of the current screen.
  */
-import {call, getText, isRemote, pause} from './api.js';
+import {call, getText, isRemote, pause, ServerError} from './api.js';
 import {between, hasRestarted, Scrape, workerRestarts} from './metrics.js';
 
 const POLL_MS = 1000;
 const LIMITS = {deadlineMs: 4000};
+/** A status of this age is no longer shown as current, even if no request has failed yet. */
+const STALE_MS = 4000;
 const RETENTION_MS = 15 * 60 * 1000;
 
-const memberOf = ({ID, name = '', peerURLs, clientURLs = [], isLearner = false}) => ({
-    id: ID,
-    name,
-    peerUrl: peerURLs[0],
-    clientUrl: clientURLs.find((url) => /^https?:\/\//.test(url)),
-    isLearner,
+/** A member's report is missing if it is unreachable. Its numbers are then NaN, not 0. */
+const memberOf = ({report, ...member}, clientUrls) => ({
+    id: member.ID,
+    name: member.name ?? '',
+    peerUrl: member.peer_url,
+    /* undefined until the URLs are loaded, and null for a member that has not published one */
+    clientUrl: clientUrls.get(member.ID),
+    isLearner: member.is_learner ?? false,
+    reachability: member.reachability,
+    silentSeconds: member.has_been_heard ? (member.last_heard_ms ?? 0) / 1000 : NaN,
+    version: report?.version,
+    lag: report ? Number(report.lag ?? 0) : NaN,
+    sizeBytes: report ? Number(report.size_bytes ?? 0) : NaN,
+    problems: report?.problems ?? [],
+});
+
+const healthOf = (health) => ({
+    state: health.state,
+    reasons: health.reasons ?? [],
+    voters: health.voters ?? 0,
+    healthyVoters: health.voters_healthy ?? 0,
+    tolerance: health.failure_tolerance ?? 0,
 });
 
 class Monitor extends EventTarget {
-    /** Result of the last poll: {self, leader, term, alarms, members, version, metrics}. */
+    #clientUrls = new Map();
+    #loadingUrls = null;
+    #hasFailed = false;
+
+    /** Result of the last poll: {self, state, leader, term, health, members, version, metrics}. */
     node = null;
-    /** Time of the first failed poll, or null while the node is responding. */
-    downSinceMs = null;
+    /** Time of the last successful poll, or else the time at which the page was opened. */
+    respondedMs = Date.now();
+    /** The node's error message if it rejected the last poll, or null. */
+    failure = null;
     /** The result of between() for each interval. A gap in the data has only timeMs. */
     samples = [];
     /** {timeMs, worker, downtime, samples} for a worker restart, {timeMs, text} otherwise. */
     events = [];
+
+    get #isOverdue() {
+        return this.#hasFailed || Date.now() - this.respondedMs > STALE_MS;
+    }
+
+    /** True while the first poll is in progress. */
+    get isLoading() {
+        return !this.node && !this.#isOverdue;
+    }
+
+    /** True if `node` describes the present. Otherwise, it must not be shown as the current state. */
+    get isCurrent() {
+        return this.node !== null && !this.#isOverdue;
+    }
 
     /** Calls draw after each poll, and also immediately if data is already available. */
     subscribe(draw, signal) {
@@ -33,46 +71,71 @@ class Monitor extends EventTarget {
     }
 
     async run() {
+        const announce = () => this.dispatchEvent(new Event('poll'));
+
+        /* A poll can hang or wait for a login, and a browser suspends the timers of a hidden tab. */
+        setInterval(() => this.#isOverdue && announce(), POLL_MS / 2);
+        document.addEventListener('visibilitychange', announce);
         for (;;) {
             const isRecent = ({timeMs}) => timeMs > Date.now() - RETENTION_MS;
 
             try {
                 await this.#poll();
-                this.downSinceMs = null;
+                this.respondedMs = Date.now();
+                this.#hasFailed = false;
+                this.failure = null;
             } catch (error) {
                 if (!isRemote(error)) reportError(error);
-                this.downSinceMs ??= Date.now();
+                this.#hasFailed = true;
+                this.failure = error instanceof ServerError ? error.message : null;
                 this.samples.push({timeMs: Date.now()});
             }
             this.samples = this.samples.filter(isRecent);
             this.events = this.events.filter(isRecent);
-            this.dispatchEvent(new Event('poll'));
+            announce();
             await pause(POLL_MS);
+        }
+    }
+
+    async #loadClientUrls() {
+        try {
+            const {members = []} = await call('cluster/member/list', {}, LIMITS);
+
+            this.#clientUrls = new Map(members.map(({ID, clientURLs = []}) =>
+                [ID, clientURLs.find((url) => /^https?:\/\//.test(url)) ?? null]));
+        } catch (error) {
+            /* Keep the known URLs. The cluster's status explains why the node cannot list them. */
+            if (!isRemote(error)) reportError(error);
+        } finally {
+            this.#loadingUrls = null;
         }
     }
 
     async #poll() {
         const before = this.node;
-        const [metrics, status, {members = []}, version] = await Promise.all([
+        const urls = this.#loadingUrls ??= this.#loadClientUrls();
+        const [metrics, {node, health, members = []}, version] = await Promise.all([
             getText('/metrics', LIMITS).then((text) => new Scrape(text, Date.now())),
-            call('maintenance/status', {}, LIMITS),
-            call('cluster/member/list', {}, LIMITS),
+            call('admin/status', {}, LIMITS),
             getText('/version', LIMITS).then(JSON.parse),
         ]);
 
+        /* A node that knows no members yet does not list them until it has a leader. */
+        if (members.length > 0) await urls;
         this.node = {
-            self: status.header.member_id,
-            leader: status.leader,
-            term: status.raftTerm,
-            alarms: status.errors ?? [],
-            members: members.map(memberOf),
+            self: node.ID,
+            state: node.state,
+            leader: node.leader,
+            term: node.term,
+            health: healthOf(health),
+            members: members.map((member) => memberOf(member, this.#clientUrls)),
             version,
             metrics,
         };
         if (before) this.#record(before, this.node);
     }
 
-    #record(before, {metrics, leader}) {
+    #record(before, {metrics, leader, state}) {
         const {timeMs} = metrics;
 
         if (hasRestarted(before.metrics, metrics)) {
@@ -90,7 +153,8 @@ class Monitor extends EventTarget {
         for (const restart of workerRestarts(before.metrics, metrics)) {
             this.events.push({timeMs, ...restart, samples: [sample]});
         }
-        if (leader !== before.leader) {
+        /* While raftd restarts, the node does not know whether the leader has changed. */
+        if (leader !== before.leader && state !== 'unknown' && before.state !== 'unknown') {
             this.events.push({timeMs, text: leader ? `node ${leader} elected` : 'no leader'});
         }
     }
@@ -98,5 +162,5 @@ class Monitor extends EventTarget {
 
 export const monitor = new Monitor();
 
-/** Returns the URL of a screen in another member's console. */
-export const consoleOf = (member, hash = location.hash) => `${member.clientUrl}/ui/${hash}`;
+/** Returns the URL of the current screen in another member's console. */
+export const consoleOf = (member) => `${member.clientUrl}/ui/${location.hash}`;

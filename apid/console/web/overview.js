@@ -52,8 +52,8 @@ function impactOf({worker, samples}) {
 
 function eventList(events) {
     if (events.length === 0) {
-        return h('p.muted', 'No events yet. Worker restarts and leader changes are marked in the ',
-            'charts and listed here.');
+        return h('p.muted', 'Worker restarts and leader changes are marked in the charts and ',
+            'listed here.');
     }
     return h('ul.events', events.slice(-EVENTS_SHOWN).reverse().map((event) => {
         const {label, tone} = markOf(event);
@@ -120,7 +120,7 @@ export function openOverview(element, signal) {
         heading('Overview', 'Metrics of this node since you opened this page.', spans),
         tiles,
         h('div.pairs', panels.map(({kind, legend, canvas}) => card(kind.title, legend, canvas))),
-        card('Events', null, events));
+        card('Since you opened this page', h('a', {href: '#events'}, 'All events'), events));
     addEventListener('resize', draw, {signal});
     monitor.subscribe(draw, signal);
 }
