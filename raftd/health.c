@@ -7,7 +7,10 @@
 
 #include <sys/param.h>
 
+#include <stdio.h>
+
 #include "common/clock.h"
+#include "common/event.h"
 #include "common/log.h"
 
 /*
@@ -22,6 +25,14 @@
  * time to transfer leadership first.
  */
 #define COMMIT_TIMEOUTS 3u
+
+static void record_stall(const char *cause, enum ms_event_severity severity, const char *text)
+{
+    struct ms_node_event event = {.kind = MS_EVENT_WRITE_STALL, .severity = severity};
+
+    (void)snprintf(event.cause, sizeof(event.cause), "%s", cause);
+    ms_event_record(&event, "%s", text);
+}
 
 /*
  * Updates log_stalled, and logs a message when the disk stalls or recovers. Followers run this
@@ -45,6 +56,9 @@ static void check_disk(struct health *health, uint64_t waits_ms, bool has_storag
     if (stalled && health->restart_ticks == 0 && !blamed_disk) {
         ms_log(MS_LOG_WARN, "the log disk is stalled: this node cannot persist writes",
                MS_F_U64("waited_ms", waits_ms));
+        record_stall(
+            "disk_stalled", MS_EVENT_ERROR,
+            "writes are stalled: a write or fsync of the Raft log has been pending for an election timeout");
     } else if (stalled && !health->log_stalled) {
         ms_log(MS_LOG_WARN,
                "storaged is restarting: this node cannot persist writes until it is ready",
@@ -52,6 +66,10 @@ static void check_disk(struct health *health, uint64_t waits_ms, bool has_storag
     } else if (!stalled && health->log_stalled) {
         ms_log_plain(MS_LOG_INFO, blamed_disk ? "the log disk is no longer stalled"
                                               : "storaged is persisting writes again");
+        if (blamed_disk) {
+            record_stall("disk_recovered", MS_EVENT_INFO,
+                         "the Raft log's disk is no longer stalled");
+        }
     }
     health->log_stalled = stalled;
 }
@@ -106,8 +124,12 @@ static void check_commit(struct health *health)
                "disks of the other voters",
                MS_F_U64("commit", health->commit),
                MS_F_U64("last_index", health->basic->last_index));
+        record_stall(
+            "quorum_stalled", MS_EVENT_ERROR,
+            "writes are stalled: no quorum is persisting entries; check the disks of the voters");
     } else if (moved && health->quorum_stalled) {
         ms_log_plain(MS_LOG_INFO, "a quorum is persisting entries again");
+        record_stall("quorum_recovered", MS_EVENT_INFO, "a quorum is persisting entries again");
     }
     health->quorum_stalled = stalled;
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/event.h"
 #include "common/log.h"
 #include "storaged/apply/state_check.h"
 #include "storaged/disk/node_dirs.h"
@@ -132,9 +133,22 @@ static void require_newer_snapshot(struct store_node *node)
     node->check.is_wanted = true;
 }
 
+static void record_quarantine(const struct store_node *node, const char *why)
+{
+    const struct ms_node_event event = {.kind = MS_EVENT_QUARANTINE,
+                                        .severity = MS_EVENT_ERROR,
+                                        .cause = "quarantined",
+                                        .member = node->options.config->id};
+
+    ms_event_record(&event,
+                    "member %ju is in quarantine and serves no clients until it is repaired: %s",
+                    (uintmax_t)event.member, why);
+}
+
 void node_repair_begin(struct store_node *node)
 {
     node->parts.quarantine.is_active = true;
+    record_quarantine(node, "its state differs from that of the majority");
     node->parts.quarantine.is_state_kept = false;
     store_quarantine(node);
     require_newer_snapshot(node);
@@ -315,6 +329,7 @@ int node_repair_init(struct store_node *node, struct ms_err *err)
     if (node->parts.quarantine.is_active) {
         ms_log_plain(MS_LOG_ERROR, "this member's state has diverged; it does not serve until it "
                                    "has been rebuilt from the leader's snapshot");
+        record_quarantine(node, "storaged started with a diverged or corrupt state");
         require_newer_snapshot(node);
     }
     enforce(node);

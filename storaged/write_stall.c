@@ -7,7 +7,10 @@
  * data, writes stall instead, because compaction is likely to free space soon. This stall lasts at
  * most half the request timeout, so that clients get an error rather than a timeout.
  */
+#include <stdio.h>
+
 #include "common/config/memory_budget.h"
+#include "common/event.h"
 #include "common/log.h"
 #include "storaged/apply/history_size.h"
 #include "storaged/apply/lease_table.h"
@@ -20,6 +23,31 @@
  * rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
+
+static const struct ms_node_event out_of_space = {
+    .kind = MS_EVENT_WRITE_STALL, .severity = MS_EVENT_ERROR, .cause = "out_of_space"};
+static const struct ms_node_event space_available = {.kind = MS_EVENT_WRITE_STALL,
+                                                     .cause = "space_available"};
+
+/* Records the start or the end of a stall in the event history. */
+static void record_stall(struct write_stall *state, bool stalls, bool is_full,
+                         struct ms_instant now)
+{
+    struct ms_node_event event = {.kind = MS_EVENT_WRITE_STALL, .cause = "ended"};
+
+    if (stalls) {
+        state->stalled_at = now;
+        event.severity = MS_EVENT_WARNING;
+        (void)snprintf(event.cause, sizeof(event.cause), "%s",
+                       is_full ? "waiting_for_space" : "backpressure");
+        ms_event_record(&event, "write stall: writes wait until %s",
+                        is_full ? "compaction has freed disk space"
+                                : "snapshots, flushes or compactions have caught up");
+    } else {
+        event.duration_ms = ms_clock_elapsed_ms(state->stalled_at, now);
+        ms_event_record(&event, "the write stall ended after %ju ms", (uintmax_t)event.duration_ms);
+    }
+}
 
 /* Returns the log message that explains why the engine is full. */
 static const char *engine_full_message(const struct store_node *node,
@@ -45,10 +73,12 @@ static void set_engine_rejects(struct store_node *node, const struct engine_stat
         ms_log(MS_LOG_ERROR, engine_full_message(node, stats),
                MS_F_U64("used_bytes", stats->used_bytes),
                MS_F_U64("limit_bytes", stats->limit_bytes));
+        ms_event_record(&out_of_space, "%s", engine_full_message(node, stats));
     } else {
         ms_log_plain(MS_LOG_INFO, node->parts.state_dir->ops->durable
                                       ? "accepting puts again: disk space is available"
                                       : "accepting puts again: memory is available");
+        ms_event_record(&space_available, "accepting puts again: the state has space");
     }
 }
 
@@ -76,8 +106,10 @@ static void set_log_rejects(struct store_node *node, bool rejects)
     if (rejects && !node->write_stall.log_rejects) {
         ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log",
                    &node->write_stall.log_full_reason);
+        ms_event_record(&out_of_space, "rejecting writes: not enough disk space for the log");
     } else if (!rejects && node->write_stall.log_rejects) {
         ms_log_plain(MS_LOG_INFO, "accepting writes again: disk space is available for the log");
+        ms_event_record(&space_available, "accepting writes again: the log has disk space");
     }
     node->write_stall.log_rejects = rejects;
 }
@@ -121,6 +153,9 @@ void write_stall_update(struct store_node *node, struct ms_instant now)
         stall.waits_for_space != state->stall.waits_for_space) {
         if (stall.stalls && !state->stall.stalls && node->options.metrics != NULL) {
             ms_metrics_add(node->options.metrics, MS_METRIC_WRITE_STALLS, 1);
+        }
+        if (stall.stalls != state->stall.stalls) {
+            record_stall(state, stall.stalls, is_full, now);
         }
         state->stall = stall;
         log_thread_set_write_stall(node->log, stall);

@@ -335,6 +335,7 @@ struct ms_apply_entries {
     raft_index first_index;
     uint32_t count;
     uint32_t pad;
+    uint64_t committed_ns; /* CLOCK_BOOTTIME when the entries became ready to be applied */
 };
 
 /*
@@ -607,6 +608,13 @@ struct ms_apply_result {
     uint64_t revision; /* store revision after the operation; for a put, the key's mod revision */
     uint32_t code;     /* enum ms_result_code */
     uint32_t pad;
+    /*
+     * Times on CLOCK_BOOTTIME, for the log of slow requests. committed_ns comes from APPLY_ENTRIES,
+     * and is 0 if a stored result is sent again. The other two describe the batch of entries.
+     */
+    uint64_t committed_ns;
+    uint64_t apply_began_ns;
+    uint64_t apply_ended_ns;
 };
 
 /* WAIT_APPLIED: asks storaged to send WAIT_DONE with the same request id once applied >= index. */
@@ -667,6 +675,7 @@ struct ms_store_value {
     uint64_t version;
     uint64_t lease;
     uint64_t store_revision; /* current store revision; set for every status */
+    uint64_t apply_ended_ns; /* see struct ms_store_result */
     int32_t status;          /* unless this is MS_OK, the fields that describe the key are 0 */
     uint32_t pad;
 };
@@ -730,6 +739,8 @@ struct ms_store_result {
      * queued; the code and payload are then unset
      */
     uint32_t is_busy;
+    /* CLOCK_BOOTTIME when storaged had last applied entries before it began this read */
+    uint64_t apply_ended_ns;
 };
 
 enum ms_backup_format {

@@ -144,6 +144,7 @@ static int activate(struct apply_step *step)
     }
     if (at == alarms->count) {
         alarms->items[alarms->count++] = step->command->alarm;
+        apply_events_on_alarm(step, &step->command->alarm, true);
         rc = store(step);
     }
     return rc == MS_OK ? return_command_alarm(step) : rc;
@@ -159,6 +160,9 @@ static int deactivate(struct apply_step *step)
     size_t at = find(step);
     int rc;
 
+    if (is_of_check || at < alarms->count) {
+        apply_events_on_alarm(step, alarm, false);
+    }
     if (is_of_check) {
         state_check_disarm(&step->apply->check, alarm->member);
         rc = apply_state_check_store(step);

@@ -52,5 +52,6 @@ int apply_cluster_version_command(struct apply_step *step)
         return MS_OK;
     }
     apply->cluster_version = (uint32_t)step->command->cluster_version;
+    apply_events_on_version(step);
     return version_record_store(apply->engine, apply->cluster_version, step->err);
 }

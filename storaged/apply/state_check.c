@@ -222,10 +222,12 @@ int apply_state_check_store(struct apply_step *step)
 
 int apply_state_check_command(struct apply_step *step)
 {
+    const struct state_check before = step->apply->check;
     struct ms_check command;
 
     ms_check_decode(step->command->body, step->command->body_bytes, &command);
     state_check_apply(&step->apply->check, &command, step->index);
+    apply_events_on_check(step, &before);
     step->apply->check_began = command.round == 0;
     return apply_state_check_store(step);
 }

@@ -1,0 +1,74 @@
+/*
+ * Records leader changes and their causes in the event history (common/event.h).
+ *
+ * This module only observes. It combines what this member saw of the previous leader with what the
+ * previous and the new leader report (leader_change.h). A member of an older release reports
+ * nothing, and the cause then comes from this member's observations alone.
+ */
+#ifndef METASTORE_RAFTD_ELECTION_EVENTS_H
+#define METASTORE_RAFTD_ELECTION_EVENTS_H
+
+#include "raftd/leader_change.h"
+#include "raftd/leader_transfer.h"
+
+struct election_events {
+    /* The Raft node sets these borrowed pointers once, and zeroes all other fields. */
+    const struct ms_config *config;
+    const struct peers_network *network;
+    const struct raft_basic_status *basic; /* The core's latest status. */
+    const struct ms_conf_state *conf;
+    const struct leader_transfer *transfer;
+
+    /* The last known leader, or 0, and its term. Without a leader, the term at startup. */
+    node_id leader;
+    raft_term term;
+    bool is_new_cluster;
+
+    /* What this member observed of that leader. */
+    struct ms_instant heard_at;
+    bool has_heard;             /* A message has arrived, and the next update sets heard_at. */
+    enum leader_cause observed; /* what happened after heard_at, or LEADER_CAUSE_UNKNOWN */
+    /* The leader's own reason for giving up leadership, or LEADER_CAUSE_UNKNOWN. */
+    enum leader_cause announced;
+    struct ms_instant announced_at;
+    node_id transferee; /* the target of this member's transfer that was last announced */
+
+    struct ms_instant lost_at; /* when this member stopped following the leader, or 0 */
+    uint64_t silent_ms;        /* how long the leader had been silent at lost_at */
+    bool is_loss_recorded;
+
+    /* The newest report of an election, which may be this member's own, and when it arrived. */
+    struct leader_change elected;
+    node_id elected_member;
+    struct ms_instant elected_at;
+};
+
+/*
+ * Starts observing. Call it once the Raft core exists and `basic` is current. `before` is the
+ * status that the previous raftd process published, and is zeroed after a start of the whole node.
+ */
+void election_events_start(struct election_events *events, const struct ms_raft_status *before,
+                           bool is_new_cluster, struct ms_instant now);
+
+/*
+ * Records what has changed in the core's status. Call it on every tick, and before the messages of
+ * each Ready are sent, so that peers learn a cause before they see its effect.
+ */
+void election_events_update(struct election_events *events, struct ms_instant now);
+
+/* Observes a Raft message from a peer. */
+void election_events_on_message(struct election_events *events, const struct raft_message *message);
+
+/* Observes that a peer was lost. `how` is LEADER_CAUSE_CONNECTION_LOST or _LEADER_DOWN. */
+void election_events_on_peer_lost(struct election_events *events, node_id peer,
+                                  enum leader_cause how);
+
+/* Tells a newly connected peer why this member became the leader, or why it no longer is. */
+void election_events_on_connected(const struct election_events *events, node_id peer,
+                                  struct ms_instant now);
+
+/* Handles PEERS_CONTROL_LEADER_CHANGE. Returns MS_EPROTO if the message is malformed. */
+int election_events_handle_report(struct election_events *events, node_id from, const uint8_t *data,
+                                  size_t len_bytes, struct ms_instant now);
+
+#endif
