@@ -107,8 +107,11 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     if (rc != MS_OK) {
         return rc;
     }
+    apid->slow_log = (struct slow_log){.metrics = store->metrics, .auth = apid->auth};
+    slow_log_set_threshold(&apid->slow_log, 0);
     apid->rest = *rest;
     apid->rest.auth = apid->auth;
+    apid->rest.slow_log = &apid->slow_log;
     apid->rest.audit = apid->audit;
     apid->rest.store = apid->store;
     apid->rest.watches = apid->watches;
@@ -118,6 +121,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
         .watches = apid->watches,
         .auth = apid->auth,
         .audit = apid->audit,
+        .slow_log = &apid->slow_log,
         .metrics = store->metrics,
         .status_page = store->status_page,
         .timeout_ms = rest->timeout_ms,

@@ -20,8 +20,6 @@
 /* Time limit for sending the remaining records when apid stops. */
 #define STOP_TIMEOUT_MS 1000
 
-#define ADDRESS_BYTES (INET6_ADDRSTRLEN + sizeof("[]:65535"))
-
 struct audit {
     int fd;
     uint64_t dropped; /* dropped records that the supervisor has not been told about */
@@ -61,7 +59,7 @@ static bool append(struct audit *audit, const struct ms_audit_record *record)
 }
 
 /* Formats the address as HOST:PORT or unix:uid=UID,pid=PID, or as "" if it is unknown. */
-static void format_address(const struct audit_origin *origin, char dst[static ADDRESS_BYTES])
+void audit_format_address(const struct audit_origin *origin, char dst[static AUDIT_ADDRESS_BYTES])
 {
     const struct in6_addr *v6 = &origin->address.v6.sin6_addr;
     const uint8_t *v4 = (const uint8_t *)&origin->address.v4.sin_addr;
@@ -70,14 +68,15 @@ static void format_address(const struct audit_origin *origin, char dst[static AD
     char host[INET6_ADDRSTRLEN];
 
     if (origin->is_unix) {
-        (void)snprintf(dst, ADDRESS_BYTES, "unix:uid=%u,pid=%d", origin->process.uid,
+        (void)snprintf(dst, AUDIT_ADDRESS_BYTES, "unix:uid=%u,pid=%d", origin->process.uid,
                        origin->process.pid);
     } else if (is_v6 && !IN6_IS_ADDR_V4MAPPED(v6)) {
         (void)inet_ntop(AF_INET6, v6, host, sizeof(host)); /* cannot fail */
-        (void)snprintf(dst, ADDRESS_BYTES, "[%s]:%u", host, port);
+        (void)snprintf(dst, AUDIT_ADDRESS_BYTES, "[%s]:%u", host, port);
     } else if (is_v6 || origin->address.any.sa_family == AF_INET) {
         v4 = is_v6 ? &v6->s6_addr[12] : v4;
-        (void)snprintf(dst, ADDRESS_BYTES, "%u.%u.%u.%u:%u", v4[0], v4[1], v4[2], v4[3], port);
+        (void)snprintf(dst, AUDIT_ADDRESS_BYTES, "%u.%u.%u.%u:%u", v4[0], v4[1], v4[2], v4[3],
+                       port);
     } else {
         dst[0] = '\0';
     }
@@ -93,9 +92,9 @@ static bool is_operation(const struct ms_audit_record *record, const char *name)
 void audit_write(const struct audit_origin *origin, const struct ms_audit_record *record)
 {
     struct ms_audit_record full = *record;
-    char address[ADDRESS_BYTES];
+    char address[AUDIT_ADDRESS_BYTES];
 
-    format_address(origin, address);
+    audit_format_address(origin, address);
     ms_audit_set_text(&full, MS_AUDIT_API, origin->api);
     ms_audit_set_text(&full, MS_AUDIT_ADDRESS, address);
     ms_audit_set_bytes(&full, MS_AUDIT_USER, origin->user, origin->user_bytes);

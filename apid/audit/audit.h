@@ -54,4 +54,9 @@ void audit_pump(struct audit *audit);
  */
 int audit_next_due_ms(const struct audit *audit);
 
+#define AUDIT_ADDRESS_BYTES (INET6_ADDRSTRLEN + sizeof("[]:65535"))
+
+/* Writes the client's address as text, which is empty if the address is unknown. */
+void audit_format_address(const struct audit_origin *origin, char dst[static AUDIT_ADDRESS_BYTES]);
+
 #endif

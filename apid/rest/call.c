@@ -37,11 +37,32 @@ static enum ms_route route_of(enum api_kind kind)
     return MS_ROUTE_OTHER;
 }
 
+/* Reports a slow request. `status` is 0 if the client gave up. */
+static void report_slow(const struct call *call, int status, uint64_t duration_ns)
+{
+    const struct slow_request request = {
+        .api = "rest",
+        .operation = rest_method_of(call->request.kind),
+        .keys = {.key = call->request.key, .key_bytes = call->request.key_bytes},
+        .exchange = call->exchange,
+        .user = call->user,
+        .status = status,
+        .started = call->started,
+        .duration_ns = duration_ns,
+        .trace = call->trace,
+    };
+
+    if (request.operation != NULL && call->request.kind != API_WATCH) {
+        slow_log_report(call->rest->slow_log, &request);
+    }
+}
+
 void call_respond(const struct call *call, const struct response *original)
 {
     const struct rest *rest = call->rest;
     const enum ms_route route = route_of(call->request.kind);
     struct response response = *original;
+    uint64_t duration_ns;
 
     if (!http_has_space(call->exchange, response.body_bytes)) {
         /*
@@ -52,8 +73,11 @@ void call_respond(const struct call *call, const struct response *original)
         response = response_error(API_ERROR_BUSY);
     }
     ms_metrics_count_request(rest->metrics, route, response.status);
-    ms_metrics_observe_request(rest->metrics, route,
-                               ms_clock_elapsed_ns(call->started, ms_clock_now()));
+    duration_ns = ms_clock_elapsed_ns(call->started, ms_clock_now());
+    ms_metrics_observe_request(rest->metrics, route, duration_ns);
+    if (slow_log_is_slow(rest->slow_log, duration_ns)) {
+        report_slow(call, response.status, duration_ns);
+    }
     http_respond(call->exchange, &response);
 }
 
@@ -175,11 +199,38 @@ bool call_reject_if_failed(const struct call *call, const struct store_result *r
     return true;
 }
 
+/* The part of a deferred request's state that follows the handler's own state. */
+struct deferral {
+    struct store_trace trace;
+    void (*on_gone)(void *memory);
+};
+
+static void on_client_gone(void *memory)
+{
+    const struct call *call = memory;
+    const uint64_t duration_ns = ms_clock_elapsed_ns(call->started, ms_clock_now());
+
+    MS_CONTAINER_OF(call->trace, struct deferral, trace)->on_gone(memory);
+    if (slow_log_is_slow(call->rest->slow_log, duration_ns)) {
+        report_slow(call, 0, duration_ns);
+    }
+}
+
 void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(void *memory))
 {
-    struct call *attached = http_attach(call->exchange, size_bytes, on_gone);
+    void *memory =
+        http_attach(call->exchange, size_bytes + sizeof(struct deferral), on_client_gone);
+    struct deferral *deferral = (void *)((uint8_t *)memory + size_bytes);
+    struct call *attached = memory;
 
+    if (call->trace != NULL) {
+        deferral->trace = *call->trace;
+    } else {
+        deferral->trace.since = call->started;
+    }
+    deferral->on_gone = on_gone;
     *attached = *call;
+    attached->trace = &deferral->trace;
     return attached;
 }
 
@@ -188,5 +239,6 @@ struct store_call call_to_store_call(const struct call *call, store_done *done, 
     return (struct store_call){.done = done,
                                .ctx = ctx,
                                .origin = call->origin,
+                               .trace = call->trace,
                                .deadline = ms_clock_add_ms(call->started, call->rest->timeout_ms)};
 }

@@ -50,6 +50,11 @@ static const struct route routes[] = {
 };
 _Static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
 
+const char *rest_method_of(enum api_kind kind)
+{
+    return kind == API_UNKNOWN ? NULL : routes[kind].method;
+}
+
 /* A request that waits for auth_admit(). */
 struct admission {
     struct call call;
@@ -120,6 +125,7 @@ static void admit(struct call *call)
         return;
     }
     admission = call_attach(call, sizeof(*admission), on_client_gone);
+    store_trace_begin_call(admission->call.trace, STORE_STAGE_AUTH);
     admission->auth_call =
         (struct auth_call){.done = on_admitted,
                            .ctx = admission,

@@ -221,6 +221,9 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
     ms_queue_append_all(&released, &barrier->for_index_response);
     while ((node = ms_queue_first(&released)) != NULL) {
         ms_queue_remove(node);
+        if (reason == 0 && barrier->port.on_index != NULL) {
+            barrier->port.on_index(barrier->port.ctx, op_of(node));
+        }
         if (reason != 0) {
             barrier->port.reject(barrier->port.ctx, op_of(node), reason);
         } else if (barrier->store_open) {

@@ -75,6 +75,8 @@ struct barrier_port {
      * to storaged, which delays the read until that log index is applied.
      */
     void (*serve)(void *ctx, struct barrier_read *op);
+    /* Optional. Reports that the read index of a read has arrived. */
+    void (*on_index)(void *ctx, struct barrier_read *op);
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
 };
 

@@ -110,6 +110,9 @@ void call_expire_due(struct store *store, struct ms_instant now)
         struct store_call *call = MS_CONTAINER_OF(first, struct store_call, timer);
 
         if (call->kind->extend == NULL || !call->kind->extend(call, now)) {
+            if (call->trace != NULL) {
+                call->trace->has_timed_out = true;
+            }
             call_fail(call, call->kind->timeout_status);
         }
     }

@@ -21,6 +21,7 @@ static const struct store_call_kind lease_times_kind = {.timeout_status = STORE_
 
 void store_read_lease_time(struct store *store, struct store_lease_time *query)
 {
+    store_trace_begin_call(query->call.trace, STORE_STAGE_LEADER);
     if (call_begin(store, &query->call, &lease_times_kind, 0)) {
         /* cannot fail: the table has space for the maximum number of pending store calls */
         (void)inflight_add(&store->lease_times, &query->inflight);

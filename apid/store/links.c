@@ -151,9 +151,11 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         lease_times_on_response(store, &body.lease_time);
         return true;
     case MS_IPC_READ_READY:
+        store->now = ms_clock_now();
         barrier_on_ready(&store->barrier, body.ready.request, body.ready.index, body.ready.reason);
         return true;
     case MS_IPC_STORE_OPENED:
+        store->now = ms_clock_now();
         if ((message->payload_bytes == 0) != (store->options.storage != MS_STORAGE_MEMORY) ||
             message->payload_bytes >= sizeof(directory)) {
             return false;
@@ -179,6 +181,7 @@ static bool handle(struct store *store, const struct ms_ipc_message *message)
         return get_private_payload(store, message, &result_body) &&
                access_on_state(store, result_body, message->payload_bytes);
     case MS_IPC_WAIT_DONE:
+        store->now = ms_clock_now();
         barrier_on_wait_done(&store->barrier, body.done.request, body.done.applied);
         return true;
     case MS_IPC_STORE_SPACE:

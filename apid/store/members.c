@@ -22,6 +22,7 @@ void store_change_member(struct store *store, struct store_member_change *change
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return;
     }
+    store_trace_begin_call(call->trace, STORE_STAGE_LEADER);
     if (!call_begin(store, call, &changes_kind, change->peer_url_bytes)) {
         return;
     }

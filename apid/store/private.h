@@ -77,6 +77,8 @@ struct store {
     struct worker_link storaged;
     struct ms_result_writer payload_copy; /* private copy of the result that is being decoded */
 
+    struct ms_instant now; /* time of the last event that can advance a waiting read */
+
     struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
     size_t calls_bytes;       /* memory held by pending store calls */
 

@@ -127,6 +127,7 @@ void store_propose(struct store *store, struct store_proposal *proposal)
         call->done(call->ctx, &(struct store_result){.status = STORE_LEASES_FULL});
         return;
     }
+    store_trace_begin_call(call->trace, STORE_STAGE_APID);
     if (command->kind == MS_COMMAND_OP) {
         command->body_bytes = ms_op_encoded_bytes(proposal->op);
     }
@@ -189,7 +190,10 @@ void proposals_send(struct store *store)
         int rc = send_one(store, proposal);
 
         if (rc == MS_OK) {
-            inflight_mark_sent(&store->proposals, &proposal->inflight, ms_clock_now());
+            const struct ms_instant now = ms_clock_now();
+
+            inflight_mark_sent(&store->proposals, &proposal->inflight, now);
+            store_trace_enter(proposal->call.trace, STORE_STAGE_REPLICATION, now);
         } else if (rc == MS_ERANGE) {
             call_fail(&proposal->call, STORE_TOO_LARGE);
         } else {
@@ -265,6 +269,17 @@ static struct store_proposal *find(const struct store *store, const struct ms_op
                : NULL;
 }
 
+static void trace_result(struct store_trace *trace, const struct ms_apply_result *applied)
+{
+    if (trace != NULL && applied->committed_ns != 0) {
+        store_trace_enter(trace, STORE_STAGE_APPLY_WAIT,
+                          (struct ms_instant){applied->committed_ns});
+        store_trace_enter(trace, STORE_STAGE_APPLY, (struct ms_instant){applied->apply_began_ns});
+        store_trace_enter(trace, STORE_STAGE_RESPONSE,
+                          (struct ms_instant){applied->apply_ended_ns});
+    }
+}
+
 bool proposals_on_applied(struct store *store, const struct ms_apply_result *applied,
                           const uint8_t *body, size_t body_bytes)
 {
@@ -294,6 +309,7 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
         }
         result.op = &op;
     }
+    trace_result(proposal->call.trace, applied);
     call_finish(&proposal->call, &result);
     return true;
 }

@@ -258,8 +258,13 @@ void store_read(struct store *store, struct store_read_request *req)
     enum barrier_wait wait;
     raft_index index = 0;
 
+    store_trace_begin_call(req->call.trace, STORE_STAGE_EXECUTION);
     if (try_read_now(store, req, &wait, &index) || !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
+    }
+    if (req->call.trace != NULL && (wait != BARRIER_NOW || !is_for_view(store, req))) {
+        req->call.trace->stage =
+            wait == BARRIER_FOR_INDEX ? STORE_STAGE_READ_INDEX : STORE_STAGE_APPLY_WAIT;
     }
     holds_add_pending(store, req);
     req->gate.serializable = req->serializable;
@@ -335,6 +340,7 @@ static void port_serve(void *ctx, struct barrier_read *gate)
         remote_start(store, req);
         return;
     }
+    store_trace_enter(req->call.trace, STORE_STAGE_EXECUTION, store->now);
     call_unlink(&req->call);
     rc = read_view(store, req);
     if (rc == MS_OK || !call_begin(store, &req->call, &reads_kind, 0)) {
@@ -346,6 +352,14 @@ static void port_serve(void *ctx, struct barrier_read *gate)
     } else {
         begin_steps(store, req);
     }
+}
+
+static void port_on_index(void *ctx, struct barrier_read *gate)
+{
+    const struct store *store = ctx;
+    struct store_trace *trace = request_of(gate)->call.trace;
+
+    store_trace_enter(trace, STORE_STAGE_APPLY_WAIT, store->now);
 }
 
 static void port_reject(void *ctx, struct barrier_read *gate, uint32_t reason)
@@ -368,6 +382,7 @@ void reads_init(struct store *store)
         .wait_applied = port_wait_applied,
         .has_budget = port_has_budget,
         .serve = port_serve,
+        .on_index = port_on_index,
         .reject = port_reject,
     };
 

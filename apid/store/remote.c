@@ -173,6 +173,12 @@ void remote_start(struct store *store, struct store_read_request *req)
 
 void remote_detach(struct store *store, struct store_read_request *req)
 {
+    struct store_trace *trace = req->call.trace;
+
+    /* Without storaged's response, it is only known whether the read is still waiting. */
+    if (trace != NULL && trace->stage == STORE_STAGE_APPLY_WAIT && remote_is_scanning(store, req)) {
+        trace->stage = STORE_STAGE_EXECUTION;
+    }
     if (req->inflight.seq != 0) {
         inflight_remove(&store->remote, &req->inflight);
     }
@@ -235,6 +241,8 @@ bool remote_on_value(struct store *store, const struct ms_store_value *value,
     if (req == NULL || deny(store, req)) {
         return true;
     }
+    store_trace_enter(req->call.trace, STORE_STAGE_EXECUTION,
+                      (struct ms_instant){value->apply_ended_ns});
     if (req->is_barrier_only) {
         on_barrier_passed(store, req);
         return true;
@@ -352,6 +360,8 @@ bool remote_on_result(struct store *store, const struct ms_store_result *result,
     if (req == NULL || deny(store, req)) {
         return true;
     }
+    store_trace_enter(req->call.trace, STORE_STAGE_EXECUTION,
+                      (struct ms_instant){result->apply_ended_ns});
     if (req->is_barrier_only || read_is_single_key(req)) {
         return false;
     }

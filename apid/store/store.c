@@ -14,6 +14,7 @@ void store_pump(struct store *store, struct ms_instant now)
 {
     struct ms_metrics *metrics = store->options.metrics;
 
+    store->now = now;
     call_expire_due(store, now);
     proposals_repeat(store, now);
     proposals_send(store);

@@ -26,6 +26,7 @@
 #include "apid/audit/audit.h"
 #include "apid/store/barrier.h"
 #include "apid/store/inflight.h"
+#include "apid/store/trace.h"
 #include "common/auth/decide.h"
 #include "common/clock.h"
 #include "common/config/config.h"
@@ -114,6 +115,7 @@ struct store_call {
     struct ms_instant deadline;
     /* If not NULL, the store records the call in the audit log if it is a change or is denied. */
     const struct audit_origin *origin;
+    struct store_trace *trace; /* the trace of the request that makes the call, or NULL */
     /* The remaining fields are private to the store. */
     /* the store that is executing this call; NULL unless the call is pending */
     struct store *store;

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "apid/auth/auth.h"
+#include "apid/slow/slow_log.h"
 #include "apid/store/store.h"
 #include "apid/watch/watch.h"
 #include "common/config/config.h"
@@ -33,6 +34,7 @@ struct v3 {
     struct watch_hub *watches;
     struct auth *auth;
     struct audit *audit; /* NULL without --audit-log. */
+    struct slow_log *slow_log;
     struct ms_metrics *metrics;
     const struct ms_status_page *status_page;
     const struct ms_event_page *event_page; /* NULL without a supervisor. */

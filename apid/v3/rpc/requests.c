@@ -70,6 +70,7 @@ static bool learner_serves(const struct rpc *rpc)
     case V3_CALL_CHANGE_MEMBER:
     case V3_CALL_STATUS:
     case V3_CALL_SNAPSHOT:
+    case V3_CALL_EVENTS:
     case V3_CALL_HEALTH_CHECK:
     case V3_CALL_HEALTH_WATCH:
     case V3_CALL_REFLECT:
@@ -125,6 +126,7 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
     rpc->started = ms_clock_now();
     if (rpc->opened.ns == 0) {
         rpc->opened = rpc->started;
+        rpc->trace.since = rpc->started;
     }
     v3_arena_init(&rpc->arena, REQUEST_ARENA_BYTES(len_bytes) + txn_arena_bytes(rpc));
     request = v3_arena_alloc(&rpc->arena, type->struct_bytes);
@@ -407,6 +409,7 @@ void rpc_stream_response(struct rpc *rpc)
     /* Without on_stalled, the send timeout applies, as it does to any other unary response. */
     static const struct http_stream_events events = {.on_sent = on_sent};
 
+    store_trace_enter(&rpc->trace, STORE_STAGE_RESPONSE, ms_clock_now());
     http_stream_response(rpc->reply.exchange, &events);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "apid/v3/rpc/decompress.h"
+#include "apid/v3/rpc/request_keys.h"
 #include "common/clock.h"
 #include "common/kv/read_txn.h"
 
@@ -90,12 +91,36 @@ void rpc_release(struct rpc *rpc)
     free(rpc->inbox);
 }
 
+static void report_slow(const struct rpc *rpc, enum v3_code code, uint64_t duration_ns)
+{
+    const struct v3_call *call = rpc->reply.call;
+    struct slow_request request = {
+        .api = reply_is_grpc(&rpc->reply) ? "grpc" : "json",
+        .operation = strrchr(call->grpc_path, '/') + 1,
+        .exchange = rpc->reply.exchange,
+        .user = rpc->user,
+        .status = code == V3_CANCELLED ? 0 : v3_http_status(code),
+        .started = rpc->opened,
+        .duration_ns = duration_ns,
+        .trace = &rpc->trace,
+    };
+
+    /* A request that could not be decoded may be incomplete. */
+    if (rpc->request != NULL && code != V3_INVALID_ARGUMENT) {
+        request.keys = request_keys_of(call->id, rpc->request);
+    }
+    slow_log_report(rpc->v3->slow_log, &request);
+}
+
 uint64_t rpc_count_end(const struct rpc *rpc, enum v3_code code)
 {
     const uint64_t duration_ns =
         rpc->opened.ns == 0 ? 0 : ms_clock_elapsed_ns(rpc->opened, ms_clock_now());
 
     ms_metrics_rpc_handled(rpc->v3->metrics, rpc->reply.call->id, code, duration_ns);
+    if (slow_log_is_slow(rpc->v3->slow_log, duration_ns) && !rpc_is_long_lived(rpc->reply.call)) {
+        report_slow(rpc, code, duration_ns);
+    }
     return duration_ns;
 }
 
@@ -210,6 +235,7 @@ static struct store_call begin_store_call(struct rpc *rpc, struct store_call *st
     return (struct store_call){.done = done,
                                .ctx = rpc,
                                .origin = rpc->origin,
+                               .trace = &rpc->trace,
                                .deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms)};
 }
 
@@ -333,6 +359,7 @@ struct auth_call *rpc_begin_auth_call(struct rpc *rpc, rpc_next *next)
         rpc_reject(rpc, V3_ERROR_BUSY);
         return NULL;
     }
+    store_trace_begin_call(&rpc->trace, STORE_STAGE_AUTH);
     call->done = on_store;
     call->ctx = rpc;
     call->deadline = ms_clock_add_ms(rpc->started, rpc->timeout_ms);

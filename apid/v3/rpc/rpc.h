@@ -74,6 +74,7 @@ struct rpc {
     struct ms_instant started;
     /* When the call began. A unary call sets it when its request is decoded. */
     struct ms_instant opened;
+    struct store_trace trace; /* Used only by calls that are not long-lived. */
     uint64_t timeout_ms;
     /*
      * Extended deadline for range scans, or 0 for none. It is set to the client's deadline if the
@@ -252,7 +253,10 @@ void rpc_release_request(struct rpc *rpc);
  */
 void rpc_release(struct rpc *rpc);
 
-/* Counts the end of the call in the gRPC metrics. Returns the call's duration in nanoseconds. */
+/*
+ * Counts the end of the call in the gRPC metrics, and reports it if it was slow. Returns the call's
+ * duration in nanoseconds.
+ */
 uint64_t rpc_count_end(const struct rpc *rpc, enum v3_code code);
 
 /*
