@@ -59,6 +59,11 @@ static int do_restart(void *ctx, const char *name, struct ms_err *err)
     return MS_OK;
 }
 
+static const struct ms_event_page *do_get_events(void *ctx)
+{
+    return event_recorder_history(((const struct supervisor *)ctx)->events)->page;
+}
+
 static void do_stop(void *ctx)
 {
     stop_begin(ctx, MS_EXIT_OK, "admin socket");
@@ -166,6 +171,7 @@ static bool is_worker(void *ctx, int64_t pid)
 }
 
 const struct admin_actions admin_actions = {.get_status = do_get_status,
+                                            .get_events = do_get_events,
                                             .restart = do_restart,
                                             .set_log_level = do_set_log_level,
                                             .reload = do_reload,

@@ -82,7 +82,7 @@ void members_start(const struct call *call)
     bool is_add = request->kind == API_MEMBER_ADD;
 
     change->change = (struct store_member_change){
-        .call = call_to_store_call(call, on_changed, change),
+        .call = call_to_store_call(&change->call, on_changed, change),
         .operation = is_add ? MS_MEMBER_ADD_VOTER : MS_MEMBER_REMOVE,
         .id = request->member,
         .peer_url = request->peer_url,
@@ -95,7 +95,7 @@ void members_start(const struct call *call)
     change->op = (struct ms_op){.kind = MS_OP_RANGE,
                                 .range = {.key = request->key, .key_bytes = request->key_bytes}};
     change->read_request =
-        (struct store_read_request){.call = call_to_store_call(call, on_key_read, change),
+        (struct store_read_request){.call = call_to_store_call(&change->call, on_key_read, change),
                                     .op = &change->op,
                                     .user = call->user};
     store_read(call->rest->store, &change->read_request);

@@ -51,7 +51,7 @@ void *call_attach(const struct call *call, size_t size_bytes, void (*on_gone)(vo
 
 /*
  * Returns a struct store_call that has the given completion callback and this REST request's
- * deadline.
+ * deadline. For a deferred request, `call` must be the copy that call_attach() made.
  */
 struct store_call call_to_store_call(const struct call *call, store_done *done, void *ctx);
 

@@ -205,7 +205,7 @@ static void start_txn(const struct call *call)
     if (request->kind == API_PATCH && !prepare_patch(txn)) {
         return;
     }
-    proposal->call = call_to_store_call(call, on_written, txn);
+    proposal->call = call_to_store_call(&txn->write.call, on_written, txn);
     proposal->command.kind = MS_COMMAND_OP;
     proposal->command.user = call->user;
     proposal->op = &txn->txn;
@@ -219,7 +219,7 @@ static void start_key(const struct call *call)
     struct write_call *write = call_attach(call, sizeof(*write), on_client_gone);
     const struct api_request *request = &call->request;
 
-    write->proposal.call = call_to_store_call(call, on_written, write);
+    write->proposal.call = call_to_store_call(&write->call, on_written, write);
     write->proposal.command = (struct ms_command){
         .revision = request->revision,
         .kind = request->kind == API_PUT ? MS_COMMAND_PUT : MS_COMMAND_DELETE,

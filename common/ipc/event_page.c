@@ -115,12 +115,33 @@ static int compare_sequences(const void *one, const void *other)
     return (a > b) - (a < b);
 }
 
-void ms_event_page_query(const struct ms_event_page *page, const struct ms_event_filter *filter,
-                         struct ms_event_list *out)
+static struct v3_node_event convert_event(const struct ms_node_event *event)
 {
-    out->count = 0;
+    return (struct v3_node_event){
+        .sequence = event->sequence,
+        .time_ms = event->time_ms,
+        .node = event->node,
+        .kind = v3_text(ms_event_kind_name(event->kind)),
+        .severity = v3_text(ms_event_severity_name(event->severity)),
+        .cause = v3_text(event->cause),
+        .message = v3_text(event->message),
+        .member = event->member,
+        .worker = v3_text(event->worker),
+        .term = event->term,
+        .index = event->index,
+        .duration_ms = event->duration_ms,
+        .count = event->count,
+        .last_time_ms = event->last_time_ms,
+    };
+}
+
+void ms_event_page_query(const struct ms_event_page *page, const struct ms_event_filter *filter,
+                         struct ms_event_list *list, struct v3_events_response *out)
+{
+    size_t count = 0;
+
     for (size_t i = 0; i < MS_EVENT_SLOTS; i++) {
-        struct ms_node_event *event = &out->events[out->count];
+        struct ms_node_event *event = &list->events[count];
         int rc = ms_event_slot_decode(page->slots[i], event);
 
         for (int tries = 1; rc == MS_ECORRUPT && tries < READ_TRIES_MAX; tries++) {
@@ -128,15 +149,15 @@ void ms_event_page_query(const struct ms_event_page *page, const struct ms_event
             rc = ms_event_slot_decode(page->slots[i], event);
         }
         if (rc == MS_OK && ms_event_filter_matches(filter, event)) {
-            out->count++;
+            count++;
         }
     }
-    qsort(out->events, out->count, sizeof(out->events[0]), compare_sequences);
-    out->has_more = filter->limit != 0 && out->count > filter->limit;
-    if (out->has_more) {
-        memmove(out->events, out->events + (out->count - filter->limit),
-                filter->limit * sizeof(out->events[0]));
-        out->count = filter->limit;
+    qsort(list->events, count, sizeof(list->events[0]), compare_sequences);
+    out->more = filter->limit != 0 && count > filter->limit;
+    out->events.items = list->converted;
+    out->events.count = out->more ? filter->limit : count;
+    for (size_t i = 0; i < out->events.count; i++) {
+        list->converted[i] = convert_event(&list->events[count - out->events.count + i]);
     }
 }
 

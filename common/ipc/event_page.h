@@ -28,6 +28,7 @@
 #define METASTORE_COMMON_IPC_EVENT_PAGE_H
 
 #include "common/event.h"
+#include "common/v3/messages.h"
 
 #define MS_EVENT_SLOT_BYTES 512
 #define MS_EVENT_SLOTS      1024
@@ -36,11 +37,10 @@ struct ms_event_page {
     uint8_t slots[MS_EVENT_SLOTS][MS_EVENT_SLOT_BYTES];
 };
 
-/* The result of a query. */
+/* Memory for the result of a query. */
 struct ms_event_list {
-    size_t count;
-    bool has_more; /* true if the filter's limit left out older events */
-    struct ms_node_event events[MS_EVENT_SLOTS]; /* oldest first */
+    struct ms_node_event events[MS_EVENT_SLOTS];
+    struct v3_node_event converted[MS_EVENT_SLOTS];
 };
 
 /* Creates an empty page. The caller owns *out_fd. Returns MS_ENOMEM or MS_EIO on failure. */
@@ -62,9 +62,12 @@ void ms_event_slot_encode(const struct ms_node_event *event,
  */
 int ms_event_slot_decode(const uint8_t slot[static MS_EVENT_SLOT_BYTES], struct ms_node_event *out);
 
-/* Copies the events that match `filter` to *out. Skips invalid slots. */
+/*
+ * Sets out->events to the events that match `filter`, oldest first, and out->more to true if the
+ * filter's limit left out older ones. The result points into `list`. Skips invalid slots.
+ */
 void ms_event_page_query(const struct ms_event_page *page, const struct ms_event_filter *filter,
-                         struct ms_event_list *out);
+                         struct ms_event_list *list, struct v3_events_response *out);
 
 /*
  * Reads the file `events` in the directory dir_fd into *page, and clears the slots that are invalid

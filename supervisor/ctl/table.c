@@ -7,6 +7,7 @@
 #include "supervisor/ctl/backup/commands.h"
 #include "supervisor/ctl/cluster.h"
 #include "supervisor/ctl/copy/commands.h"
+#include "supervisor/ctl/events.h"
 #include "supervisor/ctl/keys/commands.h"
 #include "supervisor/ctl/manual.h"
 
@@ -188,6 +189,19 @@ const struct ctl_command ctl_commands[] = {
 
 #include "supervisor/admin/commands.def"
 
+    {{"events", NULL, 0, ANY, "events [DIR...]",
+      .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(SINCE_TIME) | OPTION(UNTIL) | OPTION(KIND) |
+                 OPTION(LIMIT)},
+     "show elections, crashes, stalls and other events",
+     "With several --endpoints, merges the members' events by time. With DIR, reads a\n"
+     "data directory instead, which also works for a stopped node. --limit keeps the\n"
+     "newest events. TIME is a duration before now (10m, 2h, 7d), a time of today\n"
+     "(10:04) or a date and time (2026-11-21T10:04), in UTC unless it has an offset.\n"
+     "The kinds are election, node, worker, slow_fsync, write_stall, membership,\n"
+     "alarm, quarantine, cluster_version and backup.\n"
+     "  metastorectl events --kind election --since 10:00 --until 10:10\n",
+     .run = ctl_events_local,
+     .run_data = ctl_events_remote},
     {{"snapshot", NULL, 0, 0, "snapshot", .options = OPTIONS_NODE},
      "take a snapshot of this node's state",
      .run = ctl_snapshot},

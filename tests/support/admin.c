@@ -165,3 +165,22 @@ pid_t admin_wait_replaced(const struct node *node, const char *name, pid_t old_p
     }
     check_fail("%s (pid %d) was not replaced", name, old_pid);
 }
+
+void admin_wait_event(const struct node *node, const char *kind, const char *cause)
+{
+    static char text[1 << 16];
+    const struct ms_instant began = ms_clock_now();
+    char command[96];
+    char wanted[64];
+
+    (void)snprintf(command, sizeof(command), "events --json --limit 100 --kind %s", kind);
+    (void)snprintf(wanted, sizeof(wanted), "\"cause\":\"%s\"", cause);
+    while (ms_clock_elapsed_ms(began, ms_clock_now()) < NODE_DEADLINE_MS) {
+        admin_command(node, command, text, sizeof(text));
+        if (strstr(text, wanted) != NULL) {
+            return;
+        }
+        (void)poll(NULL, 0, POLL_PAUSE_MS);
+    }
+    check_fail("there is no %s event with the cause %s: %s", kind, cause, text);
+}

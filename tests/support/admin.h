@@ -55,4 +55,7 @@ pid_t admin_kill_worker(const struct node *node, const char *name, int signal_nu
 /* Waits until the worker is running with a pid other than old_pid, and returns the new pid. */
 pid_t admin_wait_replaced(const struct node *node, const char *name, pid_t old_pid);
 
+/* Waits until the node has an event of the given kind and cause. Fails the test at the deadline. */
+void admin_wait_event(const struct node *node, const char *kind, const char *cause);
+
 #endif

@@ -189,6 +189,7 @@ Test(cluster_full, full_leader_transfers_leadership)
         ASSERT_STATUS(http_put(peers[other].client, key, value, &response), 204);
     }
     cr_assert_neq(leader_at(other), leader);
+    admin_wait_event(&peers[other].node, "election", "transfer_disk_full");
     free_disk(leader);
     expect_value(leader, "/fill/00399", value, false);
     finish(1, 2, 3, 0);

@@ -216,6 +216,7 @@ Test(disk_full, full_disk_rejects_writes_until_space_is_freed, .timeout = 200)
     assert_no_worker_down();
     node_power_cut(&node);
     node_start(&node, NULL);
+    admin_wait_event(&node, "write_stall", "out_of_space");
     http_client_destroy(client);
     client = http_client_create(node.url);
     assert_filled(accepted);
@@ -396,6 +397,7 @@ Test(disk_full_by_default, writers_wait_for_a_snapshot_before_the_bound_is_reach
         cr_assert(status == 204 || status == 504, "status %d", status);
         cr_assert_lt(LARGE_DISK_BYTES - free_disk_bytes(), BOUND_BYTES);
     } while (status == 204 || !has_stalled());
+    admin_wait_event(&node, "write_stall", "backpressure");
     ASSERT_STATUS(http_get(client, "/one", &response), 200);
 
     while (frozen > 0) {

@@ -258,6 +258,9 @@ static void repair_leader_and_follower(const char *const *arguments)
     first = cluster_state_wait_leader(&cluster);
     flip(first, arguments);
     assert_repaired(first);
+    admin_wait_event(node_at(first), "quarantine", "quarantined");
+    admin_wait_event(node_at(first), "quarantine", "repaired");
+    admin_wait_event(node_at(next_of(first)), "alarm", "corrupt_raised");
 
     second = next_of(first) != cluster_state_wait_leader(&cluster) ? next_of(first)
                                                                    : next_of(next_of(first));

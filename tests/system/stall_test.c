@@ -130,8 +130,11 @@ Test(stall, leader_with_stalled_disk_is_replaced_and_acknowledges_nothing)
     (void)wait_success_on_others(old_leader, ms_clock_now());
     wait_until(ms_clock_add_ms(since, stall_ms()));
     cr_assert_neq(cluster_state_leader(&cluster, old_leader), old_leader);
+    admin_wait_event(node, "write_stall", "disk_stalled");
+    admin_wait_event(node, "election", "transfer_disk_stalled");
     until = ms_clock_now();
     disk_thaw(&disk);
+    admin_wait_event(node, "slow_fsync", "raft_log");
     cr_assert_eq(traffic_count_succeeded(&writers[old_leader], since, until), 0,
                  "a node with a stalled disk acknowledged a write");
     cr_assert_gt(traffic_count_succeeded(&writers[next_of(old_leader)], since, until), 0);

@@ -160,6 +160,13 @@ static int send_command(const struct arguments *arguments, const char *line, pid
     return rc;
 }
 
+int ctl_admin_send(const struct arguments *arguments, const char *line, struct ms_err *err)
+{
+    pid_t node;
+
+    return send_command(arguments, line, &node, err);
+}
+
 int ctl_admin(const struct arguments *arguments)
 {
     char line[ADMIN_LINE_BYTES_MAX];

@@ -21,6 +21,9 @@ int ctl_admin_line(const struct arguments *arguments, char line[static ADMIN_LIN
  */
 int ctl_admin(const struct arguments *arguments);
 
+/* Sends a command line, which ends with a newline, to the admin socket, and prints the response. */
+int ctl_admin_send(const struct arguments *arguments, const char *line, struct ms_err *err);
+
 /* Runs `auth reset-root`: reads a new password for root, and sends its hash to the node. */
 int ctl_reset_root(const struct arguments *arguments);
 
