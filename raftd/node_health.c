@@ -14,16 +14,21 @@ static uint32_t problem_if(bool condition, enum ms_problem problem)
     return condition ? (uint32_t)problem : 0;
 }
 
-void raftd_node_sample_health(struct raftd_node *node)
+static void sample_gauges(struct raftd_node *node)
 {
     const enum ms_outage outage = ms_metrics_outage(ms_metrics_page_of(node->options.metrics));
 
-    member_reports_tick(&node->reports, node->now);
     node->sampled_size_bytes = storaged_gauge(node, MS_METRIC_DB_BYTES);
     node->sampled_problems =
         problem_if(storaged_gauge(node, MS_METRIC_STORE_FULL) != 0, MS_PROBLEM_OUT_OF_SPACE) |
         problem_if(outage == MS_OUTAGE_CORRUPT, MS_PROBLEM_QUARANTINED) |
         problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
+}
+
+void raftd_node_sample_health(struct raftd_node *node)
+{
+    member_reports_tick(&node->reports, node->now);
+    sample_gauges(node);
 }
 
 static bool has_apid(const struct raftd_node *node)
@@ -57,13 +62,16 @@ static uint32_t own_problems(const struct raftd_node *node,
 
 void raftd_node_report_health(struct raftd_node *node, const struct status_writer_inputs *inputs)
 {
-    const struct ms_member_report own = {.commit = inputs->cluster_commit,
-                                         .applied = node->apply.applied,
-                                         .size_bytes = node->sampled_size_bytes,
-                                         .problems = own_problems(node, inputs),
-                                         .is_leader = node->basic.state == RAFT_STATE_LEADER,
-                                         .version = MS_VERSION};
+    struct ms_member_report own = {.commit = inputs->cluster_commit,
+                                   .applied = node->apply.applied,
+                                   .is_leader = node->basic.state == RAFT_STATE_LEADER,
+                                   .version = MS_VERSION};
 
+    if (node->sampled_size_bytes == 0) {
+        sample_gauges(node); /* The first reports are sent before the first tick. */
+    }
+    own.size_bytes = node->sampled_size_bytes;
+    own.problems = own_problems(node, inputs);
     member_reports_set_own(&node->reports, &own, node->now);
     if (node->reports.has_changed) {
         member_reports_publish(&node->reports, status_writer_edit_members(&node->status_writer),

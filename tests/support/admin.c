@@ -103,6 +103,28 @@ uint64_t admin_status_number(const struct node *node, const char *name)
     return value;
 }
 
+static bool summary_has(const struct node *node, const char *text)
+{
+    json_t *status = admin_status(node);
+    const char *summary =
+        json_string_value(json_object_get(json_object_get(status, "health"), "summary"));
+    const bool has_text = summary != NULL && strstr(summary, text) != NULL;
+
+    json_decref(status);
+    return has_text;
+}
+
+void admin_wait_summary(const struct node *node, const char *text)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    while (!summary_has(node, text)) {
+        check_that(ms_clock_elapsed_ms(began, ms_clock_now()) < NODE_DEADLINE_MS,
+                   "the status never said \"%s\"", text);
+        (void)poll(NULL, 0, POLL_PAUSE_MS);
+    }
+}
+
 size_t admin_workers(const struct node *node, struct admin_worker *out, size_t max)
 {
     json_t *workers = json_response(node, "--json workers");

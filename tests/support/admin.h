@@ -40,6 +40,9 @@ json_t *admin_status(const struct node *node);
 /* Returns an integer field of the "node" object in the status. */
 uint64_t admin_status_number(const struct node *node, const char *name);
 
+/* Waits until the node's summary of the cluster's health contains `text`. */
+void admin_wait_summary(const struct node *node, const char *text);
+
 /* Stores the node's workers in out and returns their number. */
 size_t admin_workers(const struct node *node, struct admin_worker *out, size_t max);
 

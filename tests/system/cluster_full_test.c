@@ -123,6 +123,7 @@ Test(cluster_full, full_follower_rejects_linearizable_reads_until_space_is_freed
     ASSERT_STATUS(http_put(peers[full].client, "/k", "w", &response), 507);
     ASSERT_STATUS(http_get(peers[full].client, "/livez", &response), 200);
     ASSERT_STATUS(http_get(peers[leader].client, "/fill/00399", &response), 200);
+    admin_wait_summary(&peers[leader].node, "is out of space; the cluster cannot tolerate");
 
     free_disk(full);
     expect_value(full, "/fill/00399", value, false);

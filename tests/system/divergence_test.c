@@ -360,6 +360,7 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
     cluster_spawn(&cluster, at);
     WAIT_FOR(request(at, "GET", "/readyz", NULL) == 503 &&
              strstr(response.body, "differs") != NULL);
+    admin_wait_summary(node_at(at), "is quarantined");
     cr_assert_eq(request(at, "GET", "/precious", NULL), 503);
     cr_assert_eq(request(at, "PUT", "/other", "x"), 503);
     cr_assert_eq(request(at, "POST", "/v3/kv/range", "{\"key\":\"AA==\",\"serializable\":true}"),
