@@ -26,6 +26,12 @@ void ms_node_status_read_metrics(struct ms_node_status *node, const struct ms_me
     node->snapshot_index = GAUGE(SNAPSHOT_INDEX);
     node->revision = GAUGE(STORE_REVISION);
 #undef GAUGE
+#define GAUGE(name) ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, MS_METRIC_BACKUP_##name)
+    node->backup_interval_s = GAUGE(INTERVAL);
+    node->backup_time_s = GAUGE(LAST_SUCCESS);
+    node->backup_size_bytes = GAUGE(LAST_SIZE);
+    node->backup_failures = GAUGE(FAILURES);
+#undef GAUGE
 }
 
 const char *ms_cluster_state_name(enum ms_cluster_state state)

@@ -32,6 +32,10 @@ struct ms_node_status {
     raft_index first_index;
     raft_index last_index;
     raft_index applied;
+    uint64_t backup_interval_s; /* 0 if backups are not scheduled */
+    uint64_t backup_time_s;
+    uint64_t backup_size_bytes;
+    uint64_t backup_failures;
     raft_index snapshot_index;
     uint64_t revision;
 };

@@ -169,6 +169,24 @@ static void build_node(const struct ms_node_status *node, struct v3_node_status 
     };
 }
 
+/* Returns false if out of memory. */
+static bool build_backup(const struct ms_node_status *node, struct v3_arena *arena,
+                         struct v3_node_status *out)
+{
+    if (node->backup_interval_s == 0) {
+        return true;
+    }
+    out->backup = v3_arena_alloc(arena, sizeof(*out->backup));
+    if (out->backup == NULL) {
+        return false;
+    }
+    *out->backup = (struct v3_backup_status){.interval_seconds = node->backup_interval_s,
+                                             .last_success_seconds = node->backup_time_s,
+                                             .last_size_bytes = node->backup_size_bytes,
+                                             .failures = node->backup_failures};
+    return true;
+}
+
 int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *arena,
                             struct v3_cluster_status_response *out)
 {
@@ -186,6 +204,9 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
         return MS_ENOMEM;
     }
     build_node(node, out->node);
+    if (!build_backup(node, arena, out->node)) {
+        return MS_ENOMEM;
+    }
     if (!health.is_current && node->raft.role != MS_RAFT_NONE) {
         /* The cluster may have elected another leader since raftd last wrote the status page. */
         out->node->state = V3_TEXT("unknown");

@@ -72,6 +72,7 @@ class Schedule(BackupCase):
         self.restart()
         until(lambda: self.metric(LAST_SUCCESS) == taken_at)
         self.assertEqual(self.metric("metastore_backup_last_size_bytes"), (self.backups / first).stat().st_size)
+        self.assertEqual(self.json("status")[0]["node"]["backup"]["last_success_seconds"], taken_at)
         self.ctl("put", "k", "v")
         self.assertEqual((self.files(), self.metric(FAILURES)), ([first], 0))
 
@@ -90,6 +91,7 @@ class Schedule(BackupCase):
         self.node, = self.start_cluster(1, f"--backup-dir={self.backups}")
         self.wait_for_failure("does not exist")
         self.assertEqual(self.metric(LAST_SUCCESS), 0)
+        self.assertRegex(self.admin("status"), "backup +none, every .*; failures")
         self.backups.mkdir()
         self.admin("reload")
         until(lambda: self.metric(LAST_SUCCESS))
