@@ -1,4 +1,5 @@
 """Tests of listen URLs, Unix-domain sockets, self-signed certificates and gRPC keepalive."""
+import concurrent.futures
 import http.client
 import os
 import pathlib
@@ -154,7 +155,10 @@ class Clients(ListenerCase):
         self.assertTrue(all(map(served, connections)))
         config.write_text("tls-client-auth = required\n")
         self.ctl("-S", "data/1/admin.sock", "reload")
-        self.assertRaises(OSError, served, connections.pop())
+        # Python 3.13 leaves a failed write in the thread's OpenSSL error queue, and would report that
+        # error again for the next read on another connection.
+        with concurrent.futures.ThreadPoolExecutor() as executor:
+            self.assertRaises(OSError, executor.submit(served, connections.pop()).result)
         self.assertTrue(all(map(served, connections)))
 
     def test_each_exposed_url_is_checked_by_its_scheme(self):
