@@ -30,11 +30,30 @@ void ms_memdb_dirs_init(struct ms_memdb_dirs *dirs, const char *memory_dir, cons
     }
 }
 
+/* Kubernetes may give the pod's group access to everything in a volume when it mounts the volume.
+ */
+static void revoke_group_access(const char *path)
+{
+    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct stat st;
+
+    if (fd < 0) {
+        return;
+    }
+    if (fstat(fd, &st) == 0 && st.st_uid == geteuid() && (st.st_mode & S_IRWXG) != 0) {
+        (void)fchmod(fd, st.st_mode & (S_IRWXU | S_IRWXO));
+    }
+    (void)close(fd);
+}
+
 void ms_memdb_dirs_create(const struct ms_memdb_dirs *dirs, int index)
 {
     int fd = -1;
 
     (void)mkdir(dirs->state[index], DIR_MODE);
+    if (index != MS_MEMDB_PRIMARY) {
+        revoke_group_access(dirs->state[index]);
+    }
     if (ms_memdb_dirs_open_private(AT_FDCWD, dirs->state[index], &fd, NULL) == MS_OK) {
         (void)mkdirat(fd, MS_MEMDB_LOCKS_DIR, DIR_MODE);
         (void)close(fd);

@@ -34,8 +34,9 @@ void ms_memdb_dirs_name(const char *node_dir, char dst[static MS_MEMDB_DIR_NAME_
 void ms_memdb_dirs_init(struct ms_memdb_dirs *dirs, const char *memory_dir, const char *node_dir);
 
 /*
- * Creates state directory number `index` if it is missing. Errors are ignored, because storaged
- * detects and reports an unusable directory when it opens the directory.
+ * Creates state directory number `index` if it is missing. Revokes the group's access to the one in
+ * the data directory. Errors are ignored, because storaged detects and reports an unusable
+ * directory when it opens the directory.
  */
 void ms_memdb_dirs_create(const struct ms_memdb_dirs *dirs, int index);
 
