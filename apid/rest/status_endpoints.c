@@ -7,6 +7,7 @@
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
 #include "common/etcd_version.h"
+#include "common/kv/alarm.h"
 
 /*
  * Initial buffer size for /metrics. If the output does not fit, it is rendered again into a larger
@@ -112,7 +113,9 @@ static struct response probe_response(const struct health_state *state,
                                       struct http_exchange *exchange,
                                       const struct api_request *request)
 {
+    const bool excludes_no_space = (request->excluded & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0;
     const struct health_probe probe = {.is_liveness = request->kind == API_LIVEZ,
+                                       .excludes_no_space = excludes_no_space,
                                        .is_verbose = request->is_verbose,
                                        .checks = request->checks};
 

@@ -133,3 +133,21 @@ Test(health, named_checks_are_reported_in_etcds_format)
     probe.checks = 0;
     expect(health_probe_response(&state, &probe, text), 200, "ok\n");
 }
+
+Test(health, full_node_is_ready_if_nospace_is_excluded_and_its_data_is_current)
+{
+    struct health_probe probe = {.checks = PROBE_READYZ_CHECKS};
+    struct health_state state = healthy_state();
+    char text[HEALTH_REPORT_BYTES];
+
+    state.memory_full = true;
+    state.log_full = true;
+    cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
+    probe.excludes_no_space = true;
+    expect(health_probe_response(&state, &probe, text), 200, "ok\n");
+    state.outage = MS_OUTAGE_NO_SPACE;
+    cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
+    state.outage = healthy_state().outage;
+    state.commit = state.applied + HEALTH_LAG_MAX + 1;
+    cr_assert_eq(health_probe_response(&state, &probe, text).status, 503);
+}
