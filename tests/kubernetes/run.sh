@@ -11,20 +11,7 @@ engines=$2
 shift 2
 [ $# -gt 0 ] || set -- storage kubeadm migration
 
-if [ -z "${KUBE_BIN:-}" ]; then
-    version=${KUBE_VERSION:-1.34}
-    prefix=$PWD/build/kubernetes-$version
-    KUBE_BIN=$prefix/bin
-    if [ ! -x "$KUBE_BIN/kubectl" ]; then
-        if ! command -v micromamba >/dev/null; then
-            echo "test-kubernetes: install micromamba, or set KUBE_BIN to a directory with" \
-                "kube-apiserver, kube-controller-manager, kubeadm and kubectl" >&2
-            exit 1
-        fi
-        micromamba create --yes --prefix "$prefix" --override-channels --channel conda-forge \
-            "kubernetes-server=$version" "kubernetes-client=$version"
-    fi
-fi
+KUBE_BIN=$("$here/programs.sh")
 export KUBE_BIN
 
 # A private network namespace lets the scenarios use the standard ports and create hosts.

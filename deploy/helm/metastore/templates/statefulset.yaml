@@ -1,0 +1,195 @@
+{{- $name := include "metastore.fullname" . }}
+{{- $selector := include "metastore.selectorLabels" (list . "member") }}
+{{- $secrets := include "metastore.memberSecrets" . }}
+{{- $scheme := include "metastore.scheme" . }}
+{{- $host := printf "$(POD_NAME).%s" (include "metastore.domain" .) }}
+{{- $nodeDir := "/var/lib/metastore/data" }}
+
+{{- $required := list }}
+{{- $preferred := list }}
+{{- range $scope, $key := dict "node" "kubernetes.io/hostname" "zone" "topology.kubernetes.io/zone" }}
+{{- $term := dict "topologyKey" $key "labelSelector" (dict "matchLabels" (fromYaml $selector)) }}
+{{- $mode := get $.Values.antiAffinity $scope }}
+{{- if eq $mode "required" }}
+{{- $required = append $required $term }}
+{{- else if eq $mode "preferred" }}
+{{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" $term) }}
+{{- end }}
+{{- end }}
+{{- $rules := dict }}
+{{- with $required }}{{ $_ := set $rules "requiredDuringSchedulingIgnoredDuringExecution" . }}{{ end }}
+{{- with $preferred }}{{ $_ := set $rules "preferredDuringSchedulingIgnoredDuringExecution" . }}{{ end }}
+{{- $affinity := deepCopy .Values.affinity }}
+{{- if and $rules (not (hasKey $affinity "podAntiAffinity")) }}
+{{- $_ := set $affinity "podAntiAffinity" $rules }}
+{{- end -}}
+
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "metastore.labels" (list . "member") | nindent 4 }}
+spec:
+  replicas: {{ int .Values.replicaCount }}
+  serviceName: {{ $name }}-headless
+  # No member is ready without a quorum, so a pod must not wait for the previous one.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      {{- $selector | nindent 6 }}
+  # Nothing in the template depends on replicaCount, so scaling restarts no pod.
+  template:
+    metadata:
+      {{- include "metastore.podMetadata" (list . "member") | nindent 6 }}
+    spec:
+      {{- include "metastore.podSettings" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      {{- with $affinity }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- if .Values.restore.file }}
+      initContainers:
+        - name: restore
+          {{- include "metastore.containerSettings" . | nindent 10 }}
+          command: [/usr/local/bin/metastorectl]
+          args:
+            - restore
+            - {{ printf "/backup/%s" .Values.restore.file | quote }}
+            - --node-dir={{ $nodeDir }}
+            - --name={{ $name }}-0
+            - --initial-cluster={{ include "metastore.members" . }}
+            - --storage={{ .Values.storage }}
+            {{- if .Values.backup.keySecret }}
+            - --backup-key-file=/etc/metastore/backup-key/backup.key
+            {{- end }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/metastore}
+            - {name: backup, mountPath: /backup, readOnly: true}
+            {{- include "metastore.secretMounts" (include "metastore.backupKeySecrets" .) | indent 12 }}
+      {{- end }}
+      containers:
+        - name: metastore
+          {{- include "metastore.containerSettings" . | nindent 10 }}
+          command: [/usr/local/bin/metastore]
+          args:
+            - --auto-membership
+            - --name=$(POD_NAME)
+            - --storage={{ .Values.storage }}
+            - --listen-peer-urls=https://0.0.0.0:9021
+            - --listen-client-urls={{ $scheme }}://0.0.0.0:9121
+            - --listen-metrics=http://0.0.0.0:9122
+            - --advertise-peer-urls=https://{{ $host }}:9021
+            - --advertise={{ $scheme }}://{{ $host }}:9121
+            - --allowed-hosts={{ include "metastore.clientHosts" . }}
+            - --log-level={{ .Values.logLevel }}
+            - --log-format={{ .Values.logFormat }}
+            {{- include "metastore.peerArgs" . | indent 12 }}
+            {{- if .Values.tls.client.enabled }}
+            - --tls-cert=/etc/metastore/server-tls/tls.crt
+            - --tls-key=/etc/metastore/server-tls/tls.key
+            {{- end }}
+            {{- if .Values.tls.client.requireCertificate }}
+            - --tls-client-ca=/etc/metastore/server-tls/ca.crt
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: METASTORE_INITIAL_CLUSTER
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}-members, key: members}
+            - name: METASTORE_JOIN
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}-members, key: join}
+            # metastorectl reads the following variables too, so `kubectl exec` needs no options.
+            - {name: METASTORE_NODE_DIR, value: {{ $nodeDir }}}
+            - {name: METASTORE_ADMIN_SOCKET, value: {{ $nodeDir }}/admin.sock}
+            {{- if .Values.tls.client.enabled }}
+            - {name: METASTORE_ENDPOINTS, value: "https://{{ $host }}:9121"}
+            - {name: METASTORE_CACERT, value: /etc/metastore/server-tls/ca.crt}
+            {{- end }}
+            {{- if .Values.tls.client.requireCertificate }}
+            - {name: METASTORE_CERT, value: /etc/metastore/server-tls/tls.crt}
+            - {name: METASTORE_KEY, value: /etc/metastore/server-tls/tls.key}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: client, containerPort: 9121}
+            - {name: peer, containerPort: 9021}
+            - {name: metrics, containerPort: 9122}
+          # A node that waits to become a member serves no HTTP, and a restart would not help it.
+          # The node restarts hung workers itself.
+          startupProbe:
+            tcpSocket: {port: metrics}
+            {{- toYaml .Values.startupProbe | nindent 12 }}
+          livenessProbe:
+            tcpSocket: {port: metrics}
+            {{- toYaml .Values.livenessProbe | nindent 12 }}
+          # A full store or an alarm affects all members. Clients must still reach them to clear it.
+          readinessProbe:
+            httpGet: {port: metrics, path: "/readyz?exclude=NOSPACE&exclude=data_corruption"}
+            {{- toYaml .Values.readinessProbe | nindent 12 }}
+          {{- if and .Values.shutdownDelaySeconds (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+          lifecycle:
+            preStop:
+              sleep: {seconds: {{ int .Values.shutdownDelaySeconds }}}
+          {{- end }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/metastore}
+            - {name: shm, mountPath: /dev/shm}
+            {{- include "metastore.secretMounts" $secrets | indent 12 }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        # The memory engine keeps its file in /dev/shm, which has only 64 MiB by default.
+        - name: shm
+          emptyDir: {medium: Memory, sizeLimit: {{ dig "limits" "memory" "" (default dict .Values.resources) | toJson }}}
+        {{- include "metastore.secretVolumes" $secrets | indent 8 }}
+        {{- if .Values.restore.file }}
+        - name: backup
+          persistentVolumeClaim:
+            claimName: {{ default (include "metastore.backupClaim" .) .Values.restore.existingClaim | quote }}
+        {{- include "metastore.secretVolumes" (include "metastore.backupKeySecrets" .) | indent 8 }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  {{- if not .Values.persistence.enabled }}
+        - name: data
+          emptyDir: {}
+  {{- else }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        {{- with .Values.persistence.annotations }}
+        annotations:
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size | quote }}
+        {{- include "metastore.storageClass" .Values.persistence.storageClass | nindent 8 }}
+  {{- end }}

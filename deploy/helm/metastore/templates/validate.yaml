@@ -1,0 +1,69 @@
+{{- /* Rejects the combinations of values that values.schema.json cannot explain. Creates no object. */}}
+{{- $name := include "metastore.fullname" . }}
+{{- $tls := .Values.tls }}
+{{- $backup := .Values.backup }}
+
+{{- if lt (int .Values.replicaCount) 1 }}
+{{- fail (printf "replicaCount is %d, but a cluster needs at least one member; use 1, 3 or 5" (int .Values.replicaCount)) }}
+{{- end }}
+{{- if ge (len (include "metastore.members" .)) 4096 }}
+{{- fail "the list of members exceeds 4095 bytes; lower replicaCount, or set a shorter fullnameOverride" }}
+{{- end }}
+{{- if ge (len (include "metastore.clientHosts" .)) 1024 }}
+{{- fail "the list of host names exceeds 1023 bytes; use fewer extraHosts, or set a shorter fullnameOverride" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+{{- fail (printf "%q is not a valid name for a Service; set fullnameOverride to a name that starts with a letter and has only lowercase letters, digits and hyphens" $name) }}
+{{- end }}
+
+{{- $limit := dig "limits" "memory" "" (default dict .Values.resources) }}
+{{- if not $limit }}
+{{- fail "resources.limits.memory is not set, but each member sizes its memory from it; set it to at least 128Mi" }}
+{{- end }}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString $limit) }}
+{{- if or (not (hasKey $units $unit)) (lt (mulf (trimSuffix $unit (toString $limit)) (default 0 (get $units $unit))) 134217728.0) }}
+{{- fail (printf "resources.limits.memory is %v, but it must be a size of at least 128Mi" $limit) }}
+{{- end }}
+{{- if le (int .Values.terminationGracePeriodSeconds) (int .Values.shutdownDelaySeconds) }}
+{{- fail "terminationGracePeriodSeconds must be greater than shutdownDelaySeconds, or the members cannot stop gracefully" }}
+{{- end }}
+
+{{- if not (or .Values.clusterKey.enabled $tls.peer.enabled) }}
+{{- fail "the members cannot authenticate each other; set clusterKey.enabled or tls.peer.enabled" }}
+{{- end }}
+{{- range $side := list "client" "peer" }}
+{{- $values := get $tls $side }}
+{{- if and $values.enabled (not $values.existingSecret) (not $tls.certManager.enabled) }}
+{{- fail (printf "tls.%s.enabled needs a certificate; set tls.%s.existingSecret or tls.certManager.enabled" $side $side) }}
+{{- end }}
+{{- if and $values.existingSecret (not $values.enabled) }}
+{{- fail (printf "tls.%s.existingSecret has no effect; also set tls.%s.enabled" $side $side) }}
+{{- end }}
+{{- end }}
+{{- if and $tls.certManager.enabled (not $tls.client.enabled) (not $tls.peer.enabled) }}
+{{- fail "tls.certManager.enabled has no effect; also set tls.client.enabled or tls.peer.enabled" }}
+{{- end }}
+{{- if and (or $tls.client.requireCertificate $backup.certificateSecret) (not $tls.client.enabled) }}
+{{- fail "tls.client.requireCertificate and backup.certificateSecret need TLS; also set tls.client.enabled" }}
+{{- end }}
+
+{{- if ne (empty $backup.user) (empty $backup.passwordSecret) }}
+{{- fail "backup.user and backup.passwordSecret must be set together" }}
+{{- end }}
+{{- if and $backup.enabled $tls.client.requireCertificate (not $backup.certificateSecret) (or $tls.client.existingSecret (not $tls.certManager.enabled)) }}
+{{- fail "backups need a client certificate, because tls.client.requireCertificate is set; set backup.certificateSecret" }}
+{{- end }}
+{{- if and .Values.restore.file (ne (int .Values.replicaCount) 1) }}
+{{- fail "restore.file needs replicaCount 1; restore one member, and then upgrade with an empty restore.file and more replicas" }}
+{{- end }}
+{{- if and .Values.restore.file (not .Values.persistence.enabled) }}
+{{- fail "restore.file needs persistence.enabled, or the restored data would be lost with the pod" }}
+{{- end }}
+
+{{- range .Values.extraArgs }}
+{{- $option := regexFind "^--[a-z-]+" . }}
+{{- if has $option (list "--id" "--cluster" "--name" "--initial-cluster" "--join" "--advertise-peer-urls" "--data-dir" "--node-dir" "--listen" "--port" "--listen-peer-urls" "--listen-metrics" "--storage" "--rocksdb") }}
+{{- fail (printf "extraArgs must not contain %s, because the chart derives that option from its values" $option) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,208 @@
+# The guide to this chart is deploy/docs/helm.md in metastore's source tree.
+
+# Number of members. Three tolerate one failure, and five tolerate two.
+# Change it with `helm upgrade`, because `kubectl scale` does not change the membership.
+replicaCount: 3
+
+image:
+  # No public registry hosts the image. Push it to your own registry, and name it here.
+  repository: metastore
+  # The default is the chart's appVersion.
+  tag: ""
+  # A digest, such as sha256:..., replaces the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+# For example: [{name: registry-credentials}]
+imagePullSecrets: []
+
+# The storage engine: memory or rocksdb. Both keep every write on the volume.
+storage: memory
+
+# Each member sizes its store, caches and buffers from the memory limit, which must be at least
+# 128Mi. The memory engine holds a little less than a third of the limit. Unless you set a memory
+# request, Kubernetes reserves the whole limit.
+resources:
+  requests:
+    cpu: 250m
+  limits:
+    memory: 1Gi
+
+# Kubernetes does not allow an upgrade to change these values.
+persistence:
+  # If false, a member loses its data whenever its pod is deleted. Use that only for tests.
+  enabled: true
+  size: 8Gi
+  # An empty name selects the default class, and "-" selects volumes without a class.
+  storageClass: ""
+  annotations: {}
+
+# Whether pods that all have empty volumes may create a new cluster: true, false or auto.
+# With auto, they may until an upgrade of the release finds a ready pod.
+bootstrap: auto
+
+logLevel: info
+logFormat: text
+# More options for metastore, for example: ["--history-retention=1h"]
+extraArgs: []
+# More environment variables, volumes and mounts for the members, in the format of a pod.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The Service for clients. Its endpoints are the ready members.
+service:
+  type: ClusterIP
+  port: 9121
+  annotations: {}
+  loadBalancerSourceRanges: []
+# Other host names that clients use, such as that of a load balancer. They are added to
+# --allowed-hosts, and to the certificate from cert-manager.
+extraHosts: []
+clusterDomain: cluster.local
+
+# The shared key with which the members authenticate each other and encrypt their connections.
+clusterKey:
+  # You can disable the key if tls.peer is enabled.
+  enabled: true
+  # A Secret with the entry cluster.key. If the name is empty, the chart generates a key.
+  existingSecret: ""
+
+# Each Secret needs the entries tls.crt, tls.key and ca.crt.
+tls:
+  client:
+    enabled: false
+    existingSecret: ""
+    # If true, clients must present a certificate that the CA in ca.crt has signed.
+    requireCertificate: false
+  peer:
+    enabled: false
+    existingSecret: ""
+  # cert-manager issues each certificate for which no Secret is named.
+  certManager:
+    enabled: false
+    # For example: {kind: ClusterIssuer, name: internal}. If empty, the chart creates a private CA.
+    issuerRef: {}
+    duration: 2160h
+
+# A CronJob that writes verified backups to a volume of its own.
+backup:
+  enabled: false
+  schedule: "17 * * * *"
+  timeZone: ""
+  suspend: false
+  # Number of backups to keep.
+  keep: 24
+  # Time after which a backup is canceled.
+  activeDeadlineSeconds: 3000
+  # A Secret with the entry backup.key. If it is named, backups are encrypted.
+  keySecret: ""
+  # With authentication, a user with the role root, and a Secret with the entry "password".
+  user: ""
+  passwordSecret: ""
+  # A Secret with a client certificate, in the entries tls.crt and tls.key.
+  certificateSecret: ""
+  persistence:
+    # If the name is empty, the chart creates a claim, which `helm uninstall` does not delete.
+    existingClaim: ""
+    size: 8Gi
+    storageClass: ""
+    accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
+
+# Creates the cluster from a backup. It needs replicaCount 1 and an empty volume.
+restore:
+  # The path of the backup in the volume. An encrypted backup needs backup.keySecret.
+  file: ""
+  # The claim that holds the file. The default is the claim of the backup CronJob.
+  existingClaim: ""
+
+# The Job that changes the membership before an upgrade or a rollback.
+resizeHook:
+  # If false, do not change replicaCount.
+  enabled: true
+  # The Job fails if it makes no progress for this long.
+  timeoutSeconds: 60
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
+    limits:
+      memory: 256Mi
+
+# A ServiceMonitor for the Prometheus operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: 15s
+  scrapeTimeout: 10s
+  relabelings: []
+  metricRelabelings: []
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# How strictly the members avoid each other: preferred, required or none. With required, a pod
+# stays pending unless it gets a node or zone of its own.
+antiAffinity:
+  node: preferred
+  zone: preferred
+# A podAntiAffinity in this value replaces the rules of antiAffinity.
+affinity: {}
+topologySpreadConstraints: []
+# These three values also apply to the Jobs.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# The timing of the probes.
+startupProbe:
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 150
+livenessProbe:
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 3
+
+# Time for which a deleted pod keeps serving, so that the Service can stop sending clients to it.
+# It has an effect on Kubernetes 1.30 and later.
+shutdownDelaySeconds: 3
+terminationGracePeriodSeconds: 60
+
+# These meet the restricted Pod Security level. The image runs under any user id.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# An existing service account for all pods. They do not use the Kubernetes API, and get no token.
+serviceAccountName: ""
+# Labels for all objects.
+commonLabels: {}
+# Labels and annotations for the pods of the members.
+podLabels: {}
+podAnnotations: {}
+# Labels and annotations for the pods of the Jobs.
+jobPodLabels: {}
+jobPodAnnotations: {}
+nameOverride: ""
+fullnameOverride: ""

@@ -1,0 +1,118 @@
+"""Runs a release with the default security settings through its life, while clients write."""
+import json
+import re
+import urllib.request
+
+from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, attempt, helm, kubectl
+from harness import ENGINE, log, main, wait_for
+from kubelet import DOMAIN, caches, failures, pods
+from load import Client, Load
+from release import (NAME, WAIT, State, back_up_three_times_and_keep_two, client, expect_failure, install,
+                     lose_the_volume_of_pod, members, metastorectl, restart_one_by_one, restore, scale_to, startup,
+                     uninstall, verify)
+
+VALUES = {"storage": ENGINE, "resources": {"limits": {"memory": "384Mi"}}, "extraHosts": ["db.example.test"],
+          "backup": {"enabled": True, "keep": 2, "schedule": "0 0 29 2 *"}, "resizeHook": {"timeoutSeconds": 20}}
+
+
+def metric(pod, name):
+    text = urllib.request.urlopen(f"http://{pod.sandbox.address}:9122/metrics", timeout=10).read().decode()
+    return float(re.search(rf"^{name} (\S+)", text, re.MULTILINE)[1])
+
+
+def bootstrap_three():
+    return install(VALUES)
+
+
+def placement_and_disruption_budget():
+    zones = {int(pod.current()["spec"]["nodeName"].removeprefix("node")) % ZONE_COUNT for pod in members()}
+    assert len(zones) == 3, zones
+    budget = f"/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/{NAME}"
+    wait_for("an eviction is allowed", lambda: api.call("GET", budget)["status"]["disruptionsAllowed"] == 1)
+    statuses = [api.status("POST", f"{CORE}/pods/{pod.name}/eviction",
+                           {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name}})
+                for pod in members()[:2]]
+    assert statuses == [201, 429], statuses
+    wait_for("the evicted pod stops", lambda: not members()[0].is_ready)
+    return "three zones, and one eviction at a time; " + verify()
+
+
+def host_names():
+    allowed = (NAME, f"{NAME}.{NAMESPACE}", f"{NAME}.{DOMAIN}", f"{NAME}-1.{NAME}-headless", "db.example.test")
+    for name in (*allowed, "attacker.test"):
+        status, _ = Client(name, client.addresses).request("GET", "/missing")
+        assert status == (404 if name in allowed else 421), f"{name}: {status}"
+    assert all(metric(pod, "metastore_peers_unprotected") == 0 for pod in members())
+    metastorectl("put", "/greeting", "hello")
+    assert metastorectl("get", "/greeting").strip() == "hello" and f"{NAME}-2" in metastorectl("status")
+    return "the names of the Services are allowed, and metastorectl works in a pod"
+
+
+def roll_back_to_three():
+    helm("rollback", NAME, *WAIT)
+    State.size = 3
+    return verify()
+
+
+def kubectl_scale_changes_no_member():
+    kubectl("scale", f"statefulset/{NAME}", "--replicas=4")
+    wait_for("the new pod waits", lambda: f"{NAME}-3" in pods and pods[f"{NAME}-3"].container
+             and "waiting to become a member" in log(f"{NAME}-3"))
+    verify()
+    # Helm 4 applies on the server side, where kubectl now owns the number of replicas.
+    force = ["--force-conflicts"] if "--force-conflicts" in helm("upgrade", "--help") else []
+    helm("upgrade", NAME, CHART, "--reuse-values", *WAIT, *force)
+    wait_for("the new pod is gone", lambda: f"{NAME}-3" not in caches["pods"].objects)
+    return verify()
+
+
+def delete_all_pods():
+    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    return verify()
+
+
+def upgrade_without_a_quorum():
+    """A bad option stops the whole cluster. Scaling must then fail, and the repair must succeed."""
+    helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
+    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    wait_for("all pods fail", lambda: all(f"{pod.name} exited with status 2" in failures for pod in members()))
+    assert attempt("helm", "upgrade", NAME, CHART, "--reuse-values", "--set=replicaCount=1").returncode != 0
+    expect_failure("-resize-")
+    assert json.loads(kubectl("get", f"statefulset/{NAME}", "--output=json"))["spec"]["replicas"] == 3
+    helm("upgrade", NAME, CHART, values=VALUES | {"replicaCount": 3})
+    kubectl("delete", "pods", "--selector=app.kubernetes.io/component=member")
+    expect_failure("exited with status 2")
+    kubectl("delete", "job", f"{NAME}-resize")
+    return verify()
+
+
+def reinstall_on_the_old_volumes():
+    uninstall()
+    State.load = Load(client, State.load.acknowledged)
+    return install(VALUES)
+
+
+def restore_the_backup():
+    return restore(VALUES)
+
+
+def fill_the_store():
+    """The Service must keep its endpoints, and no container may exceed its memory limit."""
+    limit = metric(members()[0], "metastore_store_limit_bytes")
+    assert 64 << 20 < limit < 128 << 20, limit
+    for count in range(1000):
+        status, body = client.request("PUT", f"/big/{count}", bytes(1 << 20))
+        if status != 204:
+            break
+    assert status == 507 and count > 64, f"write {count}: {status} {body}"
+    for pod in members():
+        container = pod.spec["containers"][0]
+        assert pod.probe(container, container["readinessProbe"]), f"{pod.name} is not ready"
+    assert client.request("DELETE", "/big/?prefix=true")[0] == 200
+    return f"full after {count} MiB, and still ready; " + verify()
+
+
+main(startup, bootstrap_three, placement_and_disruption_budget, host_names, kubectl_scale_changes_no_member,
+     (scale_to, 5), (scale_to, 3), (lose_the_volume_of_pod, 0), restart_one_by_one, (scale_to, 5), roll_back_to_three,
+     delete_all_pods, back_up_three_times_and_keep_two, upgrade_without_a_quorum, reinstall_on_the_old_volumes,
+     restore_the_backup, *[fill_the_store] * (ENGINE == "memory"))

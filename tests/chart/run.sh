@@ -1,0 +1,33 @@
+#!/bin/sh
+# Usage: run.sh BUILD IMAGE ENGINES [SCENARIO...]
+#
+# Tests the Helm chart and the Compose file with the OCI archive IMAGE. The scenarios are values,
+# plain, secure and compose. The secure scenario uses the last of ENGINES, and the others the first.
+# KUBE_BIN names a directory with helm, docker-compose, kubectl, kube-apiserver, kube-scheduler and
+# kube-controller-manager. If it is not set, micromamba installs these programs below build/.
+set -eu
+here=$(realpath "$(dirname "$0")")
+build=$(realpath "$1")
+IMAGE_ARCHIVE=$(realpath "$2")
+engines=${3% }
+shift 3
+[ $# -gt 0 ] || set -- values plain secure compose
+
+if [ "$(id -u)" -ne 0 ]; then
+    echo "SKIP: test-chart needs root, because it runs containers under several user ids"
+    exit 0
+fi
+KUBE_BIN=$("$here/../kubernetes/programs.sh" kubernetes-helm docker-compose)
+PYTHONPATH=$here/../kubernetes
+export KUBE_BIN IMAGE_ARCHIVE PYTHONPATH
+
+status=0
+for scenario in "$@"; do
+    engine=${engines%% *}
+    [ "$scenario" != secure ] || engine=${engines##* }
+    echo "== $scenario, $engine engine"
+    # The namespaces ensure that no process, mount or network interface outlives the scenario.
+    unshare --net --mount --pid --kill-child --mount-proc \
+        python3 -B "$here/$scenario.py" "$build" "$engine" || status=1
+done
+exit $status

@@ -1,0 +1,137 @@
+"""Checks the chart without running it: lint, bad values, warnings, and a server-side apply."""
+import json
+import re
+
+from control_plane import CHART, CORE, api, attempt, define_third_party_kinds, helm, kubectl, start_api_server
+from harness import BUILD, main, run, wait_for
+
+TLS = "tls.client.enabled=true,tls.client.existingSecret=server"
+
+# Each pair is an argument of --set and a part of the error message.
+BAD_VALUES = (
+    ("replicaCount=0", "needs at least one member"),
+    ("replicaCount=-3", "needs at least one member"),
+    ("replicaCount=three", "replicaCount"),
+    ("replicaCount=63", "lower replicaCount"),
+    ("replicas=5", "replicas"),
+    ("storage=lmdb", "storage"),
+    ("image.repository=", "repository"),
+    ("persistence.size=big", "size"),
+    ("resources.limits.memory=127Mi", "at least 128Mi"),
+    ("resources.limits.memory=512m", "at least 128Mi"),
+    ("resources.limits.memory=1GB", "at least 128Mi"),
+    ("resources.limits=null", "resources.limits.memory is not set"),
+    ("fullnameOverride=1st", "not a valid name"),
+    ("terminationGracePeriodSeconds=2", "cannot stop gracefully"),
+    ("antiAffinity.node=hard", "antiAffinity"),
+    ("extraArgs={--data-dir=/x}", "must not contain --data-dir"),
+    ("extraHosts={https://db}", "extraHosts"),
+    ("clusterKey.enabled=false", "cannot authenticate each other"),
+    ("tls.client.enabled=true", "needs a certificate"),
+    ("tls.peer.enabled=true", "needs a certificate"),
+    ("tls.client.existingSecret=server", "also set tls.client.enabled"),
+    ("tls.certManager.enabled=true", "has no effect"),
+    ("tls.client.requireCertificate=true", "also set tls.client.enabled"),
+    (f"{TLS},tls.client.requireCertificate=true,backup.enabled=true", "set backup.certificateSecret"),
+    ("backup.keep=0", "keep"),
+    ("backup.schedule=hourly", "schedule"),
+    ("backup.user=root", "must be set together"),
+    ("restore.file=a.backup", "needs replicaCount 1"),
+)
+
+# Each pair is an argument of --set and a part of the notes.
+WARNINGS = (
+    ("replicaCount=4", "an even number"),
+    ("replicaCount=2", "an even number"),
+    ("replicaCount=1", "unavailable whenever a pod is down"),
+    ("podDisruptionBudget.maxUnavailable=2", "without a quorum"),
+    ("persistence.enabled=false", "the data is lost"),
+)
+
+CERT_MANAGER = {"client": {"enabled": True, "requireCertificate": True}, "peer": {"enabled": True},
+                "certManager": {"enabled": True}}
+GOOD_VALUES = {
+    "defaults": {},
+    "minimal": {"replicaCount": 1, "persistence": {"enabled": False}, "podDisruptionBudget": {"enabled": False},
+                "antiAffinity": {"node": "none", "zone": "none"}, "resizeHook": {"enabled": False},
+                "shutdownDelaySeconds": 0, "resources": {"limits": {"memory": 134217728}}},
+    "cert-manager": {"tls": CERT_MANAGER, "clusterKey": {"enabled": False}, "backup": {"enabled": True}},
+    "restore": {"replicaCount": 1, "restore": {"file": "a.backup"}, "backup": {"enabled": True, "keySecret": "key"}},
+    "a-release-with-the-longest-name-that-helm-does-accept": {"replicaCount": 7, "backup": {"enabled": True}},
+    "everything": {
+        "replicaCount": 5, "storage": "rocksdb", "bootstrap": False, "clusterDomain": "example.test",
+        "image": {"repository": "registry.test:5000/metastore", "digest": "sha256:" + "0" * 64},
+        "imagePullSecrets": [{"name": "registry"}], "resources": {"limits": {"memory": "1.5Gi", "cpu": 2}},
+        "persistence": {"storageClass": "-", "annotations": {"a": "b"}}, "extraArgs": ["--history-retention=1h"],
+        "extraEnv": [{"name": "TZ", "value": "UTC"}], "extraVolumes": [{"name": "audit", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "audit", "mountPath": "/audit"}], "extraHosts": ["db.example.test"],
+        "service": {"type": "LoadBalancer", "port": 2379, "annotations": {"a": "b"},
+                    "loadBalancerSourceRanges": ["10.0.0.0/8"]},
+        "clusterKey": {"existingSecret": "key"},
+        "tls": {"client": {"enabled": True, "existingSecret": "server", "requireCertificate": True},
+                "peer": {"enabled": True}, "certManager": {"enabled": True, "issuerRef": {"name": "internal"}}},
+        "backup": {"enabled": True, "timeZone": "Etc/UTC", "keySecret": "key", "user": "root", "passwordSecret": "root",
+                   "certificateSecret": "client", "persistence": {"storageClass": "slow"}},
+        "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"},
+                           "relabelings": [{"action": "labeldrop", "regex": "a"}],
+                           "metricRelabelings": [{"action": "labeldrop", "regex": "b"}]},
+        "antiAffinity": {"node": "required"}, "nodeSelector": {"disk": "ssd"}, "priorityClassName": "system-node-critical",
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
+            {"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}},
+        "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "ScheduleAnyway"}],
+        "tolerations": [{"operator": "Exists"}], "serviceAccountName": "default", "commonLabels": {"team": "1"},
+        "podLabels": {"a": "b"}, "podAnnotations": {"a": "b"}, "jobPodLabels": {"c": "d"}, "jobPodAnnotations": {"c": "d"}},
+}
+
+
+def lint():
+    for values in GOOD_VALUES.values():
+        helm("lint", "--strict", CHART, values=values)
+    version = re.search(r"\d+\.\d+\.\d+", run(f"{BUILD}/metastore", "--version"))[0]
+    assert f"appVersion: {version}\n" in helm("show", "chart", CHART), f"the chart's appVersion is not {version}"
+    return f"{len(GOOD_VALUES)} sets of values pass, and the chart is for version {version}"
+
+
+def bad_values_fail():
+    for setting, message in BAD_VALUES:
+        result = attempt("helm", "template", "db", CHART, f"--set={setting}")
+        assert result.returncode != 0 and message in result.stderr, f"{setting}: {result.stderr}"
+    return f"{len(BAD_VALUES)} are rejected with an explanation"
+
+
+def startup():
+    start_api_server()
+    define_third_party_kinds()
+    api.call("POST", f"{CORE}/serviceaccounts", {"metadata": {"name": "default"}})
+    pod = {"metadata": {"name": "root"}, "spec": {"containers": [{"name": "root", "image": "none"}]}}
+    wait_for("an unrestricted pod is rejected", lambda: "violates PodSecurity" in attempt(
+        "kubectl", "create", "--dry-run=server", "--filename=-",
+        stdin=json.dumps({"apiVersion": "v1", "kind": "Pod"} | pod)).stderr)
+    return "the namespace enforces the restricted Pod Security level"
+
+
+def risky_values_warn():
+    def notes(setting):
+        return helm("install", "db", CHART, "--dry-run=server", f"--set={setting}").partition("NOTES:")[2]
+
+    usual = notes("replicaCount=3")
+    for setting, message in WARNINGS:
+        assert message in notes(setting) and message not in usual, setting
+    return f"{len(WARNINGS)} get a warning"
+
+
+def server_side_apply():
+    for release, values in GOOD_VALUES.items():
+        manifest = helm("template", release, CHART, values=values)
+        kubectl("apply", "--server-side", "--validate=strict", "--filename=-", stdin=manifest)
+    # The Pod Security level is enforced only on pods.
+    workloads = json.loads(kubectl("get", "statefulsets,jobs,cronjobs", "--output=json"))["items"]
+    for workload in workloads:
+        pod = workload["spec"].get("jobTemplate", workload)["spec"]["template"]["spec"]
+        pod["volumes"] += [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+                           for _ in workload["spec"].get("volumeClaimTemplates", [])]
+        api.call("POST", f"{CORE}/pods?dryRun=All", {"metadata": {"name": "pod"}, "spec": pod})
+    return f"{len(GOOD_VALUES)} releases are accepted, and so are the pods of their {len(workloads)} workloads"
+
+
+main(lint, bad_values_fail, startup, risky_values_warn, server_side_apply)
