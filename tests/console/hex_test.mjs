@@ -41,7 +41,8 @@ scenario('a protobuf value is shown as a hex dump, and its diff marks bytes', as
 
     /* The insertion shifts all later bytes, but only it and the length fields have changed. */
     await page.getByRole('insertion').first().waitFor();
-    assert.match((await marked('insertion')).filter(({length}) => length === 1).join(''), /-canary$/);
+    assert.match((await marked('insertion')).filter(({length}) => length === 1).join(''),
+        /-canary$/);
     assert.ok((await marked('deletion')).length < 30);
     await inspect('hex');
 

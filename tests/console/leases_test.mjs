@@ -96,7 +96,7 @@ scenario('a user sees the TTL, but not the keys, of a lease of another user', as
     await see('The user alice may not write all keys of this lease');
     await confirm('Cancel');
     await open('#leases:2');
-    await see('The keys are not shown');
+    await see('The user alice may not read all keys of this lease');
     assert.equal(await page.getByText('vault').count(), 0);
 }, {requestsFail: true});
 

@@ -14,4 +14,4 @@ scenario('README screenshot', ({page, node, open, see}) => underLoad(node, 1500,
     await pause(26000);
     await see('storaged restarted');
     await page.screenshot({path: `${process.env.MS_CONSOLE_DIR}/console.png`});
-}), {viewport: {width: 1200, height: 880}, colorScheme: 'dark'});
+}), {viewport: {width: 1200, height: 1000}, colorScheme: 'dark'});

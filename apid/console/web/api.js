@@ -151,7 +151,7 @@ export async function authenticate(name, password) {
             /no leader|timed out/.test(error.message) && await summaryWithPassword(name, password);
 
         if (!summary) throw error;
-        throw new Error(`This node needs a quorum to log you in. The cluster's state is ${summary}.`);
+        throw new Error(`This node needs a quorum to log you in. Cluster health: ${summary}.`);
     }
 }
 

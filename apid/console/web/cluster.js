@@ -102,8 +102,10 @@ function statusOf({reachability, problems, silentSeconds}) {
         : ['reachable', ...problems].map((name) => h('p', badge(name.replaceAll('_', ' '), 'warn')));
 }
 
-function lagOf({lag}) {
+function lagOf({lag, problems}) {
     if (!monitor.isCurrent || Number.isNaN(lag)) return '–';
+    /* A member without a leader may have missed commits that this node has missed too. */
+    if (lag === 0 && problems.includes('no_leader')) return '–';
     return lag > 0 ? plural(lag, 'entry', 'entries') : 'up to date';
 }
 
@@ -194,7 +196,8 @@ export function openCluster(element, signal) {
         render(element,
             heading('Cluster', `As seen by node ${self} · version ${version.metastore} · ` +
                 `cluster version ${count(metrics.sum('cluster_version'))}`,
-                button([icon('plus'), 'Add member'], add, {class: 'primary', disabled: !leader})),
+                button([icon('plus'), 'Add member'], add,
+                    {class: 'primary', disabled: !leader || !monitor.isCurrent})),
             tiles(node),
             card('Members', null,
                 h('div.members', table(COLUMNS, members.map((member) => memberRow(member, node)))),

@@ -54,10 +54,10 @@ function switchLinks(node) {
 }
 
 function facts({self, leader, health, metrics}) {
+    const unknown = health.state === 'unknown' && 'unknown';
     const rows = {
-        'Healthy voters': health.state === 'unknown'
-            ? 'unknown' : `${health.healthyVoters} of ${health.voters}`,
-        'Leader': leader ? `node ${leader}` : 'none',
+        'Healthy voters': unknown || `${health.healthyVoters} of ${health.voters}`,
+        'Leader': leader ? `node ${leader}` : unknown || 'none',
         [`Last backup on node ${self}`]: lastBackup(metrics),
     };
 

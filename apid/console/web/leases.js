@@ -19,6 +19,8 @@ const KEYS_PER_ROW = 3;
 const TYPING_MS = 150;
 const TICK_MS = 1000;
 const RELOAD_MS = 3000;
+const STALE_MS = 7000;
+const KEYS_RETRY_MS = 15000;
 /** A browser has six connections to a node, and the health check must not wait for one. */
 const PARALLEL_CALLS = 2;
 
@@ -29,10 +31,11 @@ const isDue = (dueMs) => performance.now() >= dueMs;
 class Lease {
     /** The granted TTL in seconds. */
     granted = NaN;
-    /** The first keys in key order, or null if they are not loaded or not readable. */
+    /** The first keys in key order, or null if they are not loaded. */
     keys = null;
     keyCount = NaN;
-    isDenied = false;
+    /** The reason why the keys could not be loaded, or null. */
+    keysError = null;
     isGone = false;
     #keysMax;
     #endMs = NaN;
@@ -45,38 +48,41 @@ class Lease {
         this.#keysMax = keysMax;
     }
 
-    /** The remaining TTL in seconds. It is unknown after a failed load, which may miss a renewal. */
+    /** The remaining TTL in seconds. An old value counts as unknown, because of renewals. */
     get left() {
-        return Math.ceil((this.#endMs - performance.now()) / 1000);
+        return isDue(this.#timeDueMs + STALE_MS)
+            ? NaN : Math.ceil((this.#endMs - performance.now()) / 1000);
     }
 
-    forgetTime() {
-        this.#endMs = NaN;
-        this.#timeDueMs = 0;
-    }
-
-    /** Loads what is due. A denied request is not repeated, because it would fill the audit log. */
+    /** Loads what is due. If only the keys cannot be loaded, sets keysError instead of failing. */
     async load(signal) {
         if (!isDue(this.#timeDueMs) && this.left > 0) return;
-        const withKeys = !this.isDenied && isDue(this.#keysDueMs);
-        let found;
-
-        try {
-            found = await getLease(this.id, signal, {withKeys});
-        } catch (error) {
-            if (!error.isDenied || !withKeys) throw error;
-            Object.assign(this, {isDenied: true, keys: null, keyCount: NaN});
-            return this.load(signal);
+        if (!isDue(this.#keysDueMs)) {
+            this.#setTime(await getLease(this.id, signal));
+            return;
         }
+        try {
+            const found = await getLease(this.id, signal, {withKeys: true});
+            const keys = found?.keys.sort() ?? [];
+
+            this.#setTime(found);
+            Object.assign(this,
+                {keys: keys.slice(0, this.#keysMax), keyCount: keys.length, keysError: null});
+            this.#keysDueMs = dueAfter(keys.length);
+        } catch (error) {
+            if (!isRemote(error)) throw error;
+            this.#setTime(await getLease(this.id, signal));
+            Object.assign(this, {keys: null, keyCount: NaN, keysError: error});
+            /* A denied request is not repeated, because it would fill the audit log. */
+            this.#keysDueMs = error.isDenied ? Infinity : performance.now() + KEYS_RETRY_MS;
+        }
+    }
+
+    #setTime(found) {
         this.isGone = found === null;
-        if (this.isGone) return;
-        this.granted = found.granted;
-        this.#endMs = performance.now() + found.left * 1000;
+        this.granted = found?.granted;
+        this.#endMs = performance.now() + found?.left * 1000;
         this.#timeDueMs = dueAfter(0);
-        if (!withKeys) return;
-        this.keyCount = found.keys.length;
-        this.keys = found.keys.sort().slice(0, this.#keysMax);
-        this.#keysDueMs = dueAfter(this.keyCount);
     }
 
     /** Asks for confirmation with the current number of keys, and calls onrevoked() afterwards. */
@@ -84,11 +90,12 @@ class Lease {
         const now = new Lease(this.id, KEYS_PER_ROW);
 
         await now.load(signal);
+        if (document.querySelector('dialog')) return; /* The button was pressed twice. */
         if (now.isGone) throw new Error(`The lease ${this.name} has expired or was revoked.`);
         confirmDialog({
             title: `Revoke the lease ${this.name}?`,
             body: [
-                h('p', now.isDenied ? 'All keys of this lease will be deleted.'
+                h('p', now.keysError ? 'All keys of this lease will be deleted.'
                     : `${plural(now.keyCount, 'key')} will be deleted.`,
                 ' The client that holds the lease loses its locks and cannot renew the lease.'),
                 now.keyCount > 0 && keyList(now.keys, (key) => h('span.mono', pathOf(key)),
@@ -137,7 +144,6 @@ function keepCurrent(view, signal) {
                 render(view.failure);
             } catch (error) {
                 if (!isRemote(error)) throw error;
-                view.shown.forEach((lease) => lease.forgetTime());
                 render(view.failure, notice('warn', 'The leases cannot be loaded.',
                     `${error.reason} The page tries again automatically.`));
             }
@@ -158,6 +164,7 @@ class LeaseList {
     #listDueMs = 0;
     #matches = [];
     #start = 0;
+    #shown = [];
     #order = 'By ID';
     #text = '';
     /** The IDs of the leases that have a key that matches the filter. */
@@ -167,7 +174,6 @@ class LeaseList {
     #status = h('p.muted', {role: 'status'});
     #body = h('div.stack.tight.leases');
 
-    shown = [];
     failure = h('div', {role: 'alert'});
 
     constructor(element, signal) {
@@ -188,15 +194,15 @@ class LeaseList {
             this.#listDueMs = dueAfter(this.#all.length);
             this.#select();
         }
-        const waiting = [...this.shown];
+        const waiting = [...this.#shown];
 
         await Promise.all(Array.from({length: PARALLEL_CALLS}, async () => {
             /* Skip the leases that the user has paged away from in the meantime. */
             for (let lease; (lease = waiting.shift());) {
-                if (this.shown.includes(lease)) await lease.load(this.#signal);
+                if (this.#shown.includes(lease)) await lease.load(this.#signal);
             }
         }));
-        this.#drop(this.shown.filter(({isGone}) => isGone));
+        this.#drop(this.#shown.filter(({isGone}) => isGone));
     }
 
     /** Removes leases from the list without waiting for its next reload. */
@@ -245,13 +251,13 @@ class LeaseList {
     }
 
     #turnTo(start) {
-        const known = new Map(this.shown.map((lease) => [lease.id, lease]));
+        const known = new Map(this.#shown.map((lease) => [lease.id, lease]));
 
         this.#start = pageStart(start, PAGE_LEASES, this.#matches.length);
-        this.shown = this.#matches.slice(this.#start, this.#start + PAGE_LEASES)
+        this.#shown = this.#matches.slice(this.#start, this.#start + PAGE_LEASES)
             .map(({id}) => known.get(id) ?? new Lease(id, KEYS_PER_ROW));
         this.draw();
-        if (this.shown.some(({id}) => !known.has(id))) this.#reload();
+        if (this.#shown.some(({id}) => !known.has(id))) this.#reload();
     }
 
     #summary() {
@@ -264,7 +270,7 @@ class LeaseList {
     }
 
     #row(lease) {
-        const {name, keys, keyCount} = lease;
+        const {name, keys, keyCount, keysError} = lease;
         const href = `#leases:${name}`;
         const attached = keyCount > 0 && keyList(keys, keyLink,
             keyCount > keys.length && h('a', {href}, `all ${plural(keyCount, 'key')}`));
@@ -273,7 +279,8 @@ class LeaseList {
             h('a.mono', {href}, name),
             duration(lease.granted),
             duration(lease.left),
-            lease.isDenied ? badge('not permitted') : attached || h('span.muted', keys ? 'none' : '…'),
+            keysError ? badge(keysError.isDenied ? 'not permitted' : 'cannot be loaded')
+                : attached || h('span.muted', keys ? 'none' : '…'),
             button('Revoke', () => lease.askToRevoke(this.#signal, () => this.#drop([lease])),
                 {class: 'bad', 'aria-label': `Revoke: lease ${name}`}),
         ];
@@ -289,9 +296,9 @@ class LeaseList {
         }));
         render(this.#status, this.#summary());
         render(this.#body,
-            this.shown.length > 0 && table(
+            this.#shown.length > 0 && table(
                 ['Lease', 'Granted TTL', 'Remaining TTL', 'Keys', 'Actions'],
-                this.shown.map((lease) => this.#row(lease))),
+                this.#shown.map((lease) => this.#row(lease))),
             pager('leases', page, (start) => this.#turnTo(start)));
     }
 }
@@ -307,13 +314,11 @@ class LeaseDetail {
     #keys = h('div.stack.tight');
     #card;
 
-    shown;
     failure = h('div', {role: 'alert'});
 
     constructor(element, signal, id) {
         this.#signal = signal;
         this.#lease = new Lease(id, Infinity);
-        this.shown = [this.#lease];
         this.#card = card('Keys', null, filterField('Filter the keys', (text) => {
             this.#text = text;
             this.#start = 0;
@@ -357,16 +362,16 @@ class LeaseDetail {
         const revoke = () => lease.askToRevoke(this.#signal, () => location.assign('#leases'));
 
         render(this.#top,
-            heading(['Lease ', h('code', lease.name)], `In the REST and JSON APIs, its ID is ${lease.id}.`,
+            heading(['Lease ', h('code', lease.name)],
+                `In the REST and JSON APIs, its ID is ${lease.id}.`,
                 !lease.isGone && button('Revoke', revoke, {class: 'bad'})),
             lease.isGone
-                ? notice('warn', 'This lease does not exist.', 'It may have expired or been revoked.')
+                ? notice('warn', 'This lease does not exist.', 'It may have expired.')
                 : h('dl.tiles',
                     tile('Granted TTL', duration(lease.granted)),
                     tile('Remaining TTL', duration(lease.left)),
                     tile('Keys', count(lease.keyCount))),
-            lease.isDenied && notice('warn', 'The keys are not shown.',
-                'Listing them requires permission to read all keys of the lease.'));
+            lease.keysError && notice('warn', 'The keys are not shown.', lease.keysError.reason));
         this.#card.hidden = lease.isGone || !lease.keyCount;
         if (!this.#card.hidden) this.#drawKeys();
     }

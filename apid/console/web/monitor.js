@@ -3,6 +3,7 @@
  */
 import {call, getText, isRemote, pause, ServerError} from './api.js';
 import {between, hasRestarted, Scrape, workerRestarts} from './metrics.js';
+import {session} from './session.js';
 
 const POLL_MS = 1000;
 const LIMITS = {deadlineMs: 4000};
@@ -59,7 +60,7 @@ class Monitor extends EventTarget {
         return !this.node && !this.#isOverdue;
     }
 
-    /** True if `node` describes the present. Otherwise, it must not be shown as the current state. */
+    /** True if `node` describes the present. If not, it must not be shown as current. */
     get isCurrent() {
         return this.node !== null && !this.#isOverdue;
     }
@@ -76,6 +77,11 @@ class Monitor extends EventTarget {
         /* A poll can hang or wait for a login, and a browser suspends the timers of a hidden tab. */
         setInterval(() => this.#isOverdue && announce(), POLL_MS / 2);
         document.addEventListener('visibilitychange', announce);
+        session.addEventListener('login', () => {
+            /* The first poll has waited for the user, not for the node. */
+            if (!this.node) this.respondedMs = Date.now();
+            announce();
+        });
         for (;;) {
             const isRecent = ({timeMs}) => timeMs > Date.now() - RETENTION_MS;
 

@@ -17,6 +17,8 @@ const SHORT_PAGE_KEYS = 250;
 const LONG_PAGE_KEYS = 5000;
 const TXN_OPERATIONS = 100;
 const DELETIONS_MAX = 1000;
+/** Lists of leases and of their keys come in one response, which may have many megabytes. */
+const LIST_DEADLINE_MS = 120000;
 
 /** Converts a range of access.js to the fields of a request. */
 const keysOf = ({key, end}) =>
@@ -256,13 +258,15 @@ export async function create(key, value, ttlSeconds) {
 
 /** Returns the IDs of all leases, in the order in which they expire. */
 export async function listLeases(signal) {
-    return ((await call('lease/leases', {}, {signal})).leases ?? []).map(({ID}) => ID);
+    const {leases = []} = await call('lease/leases', {}, {signal, deadlineMs: LIST_DEADLINE_MS});
+
+    return leases.map(({ID}) => ID);
 }
 
 /** Returns {granted, left, keys} with TTLs in seconds, or null if the lease does not exist. */
 export async function getLease(id, signal, {withKeys = false} = {}) {
-    const {TTL = 0, grantedTTL, keys = []} =
-        await call('lease/timetolive', {ID: id, keys: withKeys}, {signal});
+    const {TTL = 0, grantedTTL, keys = []} = await call('lease/timetolive', {ID: id, keys: withKeys},
+        {signal, deadlineMs: withKeys ? LIST_DEADLINE_MS : undefined});
 
     return TTL < 0 ? null : {granted: Number(grantedTTL), left: Number(TTL), keys: keys.map(atob)};
 }

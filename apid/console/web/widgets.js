@@ -58,6 +58,7 @@ export const pageStart = (start, perPage, total) =>
  * buttons are never disabled, because a disabled button loses the keyboard focus.
  */
 export function pager(items, {start, perPage, total}, go) {
+    const end = Math.min(start + perPage, total);
     const move = (label, wanted) => {
         const target = pageStart(wanted, perPage, total);
 
@@ -65,8 +66,7 @@ export function pager(items, {start, perPage, total}, go) {
     };
 
     return total > perPage && h('div.bar', {role: 'group', 'aria-label': `Pages of ${items}`},
-        h('span.muted.grow.whole', `${count(start + 1)}–${count(Math.min(start + perPage, total))} ` +
-            `of ${count(total)} ${items}`),
+        h('span.muted.grow.whole', `${count(start + 1)}–${count(end)} of ${count(total)} ${items}`),
         h('div.bar', move('First', 0), move('Previous', start - perPage),
             move('Next', start + perPage), move('Last', total)));
 }
