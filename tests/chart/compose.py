@@ -4,9 +4,9 @@ import os
 import re
 import shutil
 
-from containers import ROOT, Container, Sandbox, bind, prepare, tmpfs
 from harness import BUILD, DIR, ENGINE, kube, main, run, wait_for
 from load import Client, Load
+from runtime import ROOT, Container, Sandbox, bind, prepare, tmpfs
 
 FILE = os.path.join(os.path.dirname(__file__), "../../deploy/compose.yaml")
 

@@ -6,8 +6,8 @@ import ssl
 import subprocess
 import threading
 
-from containers import write
 from harness import DIR, METASTORE, ApiClient, kube, run, start, wait_for
+from runtime import write
 
 CHART = os.path.normpath(os.path.join(os.path.dirname(__file__), "../../deploy/helm/metastore"))
 NAMESPACE = "store"

@@ -2,7 +2,7 @@
 
 It implements the parts of a pod's specification that the chart uses, and fails on other volume
 types, variable sources and probe types. There is no kube-proxy, so the name of a Service resolves
-to the addresses of its ready endpoints. CPU limits and the seccomp profile are not applied.
+to the addresses of its ready endpoints. CPU limits are not applied.
 """
 import base64
 import http.client
@@ -13,9 +13,9 @@ import threading
 import time
 import traceback
 
-from containers import Container, Sandbox, bind, write
 from control_plane import CORE, NAMESPACE, Cache, api
 from harness import DIR, run
+from runtime import Container, Sandbox, bind, write
 
 DOMAIN = f"{NAMESPACE}.svc.cluster.local"
 # A real kubelet updates mounted Secrets about once a minute.

@@ -2,9 +2,10 @@
 import json
 import re
 import urllib.request
+from pathlib import Path
 
 from control_plane import CHART, CORE, NAMESPACE, ZONE_COUNT, api, attempt, helm, kubectl
-from harness import ENGINE, log, main, wait_for
+from harness import DIR, ENGINE, METASTORECTL, log, main, run, wait_for
 from kubelet import DOMAIN, caches, failures, pods
 from load import Client, Load
 from release import (NAME, WAIT, State, back_up_three_times_and_keep_two, client, expect_failure, install,
@@ -71,6 +72,26 @@ def delete_all_pods():
     return verify()
 
 
+def download_a_backup():
+    for options in ([], ["--local"]):
+        result = members()[0].container.execute("metastorectl", "backup", "-", *options)
+        assert result.returncode == 0, result.stderr
+        Path(f"{DIR}/download").write_bytes(result.stdout)
+        run(METASTORECTL, "check", f"{DIR}/download")
+    return f"{len(result.stdout)} bytes are valid"
+
+
+def correct_a_bad_upgrade():
+    """The first restarted pod fails. The others must keep running, and the next upgrade must replace it."""
+    others = members()[:2]
+    helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
+    wait_for("the last pod fails", lambda: f"{NAME}-2 exited with status 2" in failures)
+    helm("upgrade", NAME, CHART, "--reuse-values", *WAIT, "--set-json=extraArgs=[]")
+    expect_failure(f"{NAME}-2 exited with status 2")
+    assert members()[:2] == others
+    return verify()
+
+
 def upgrade_without_a_quorum():
     """A bad option stops the whole cluster. Scaling must then fail, and the repair must succeed."""
     helm("upgrade", NAME, CHART, "--reuse-values", "--set=extraArgs={--no-such-option}")
@@ -114,5 +135,5 @@ def fill_the_store():
 
 main(startup, bootstrap_three, placement_and_disruption_budget, host_names, kubectl_scale_changes_no_member,
      (scale_to, 5), (scale_to, 3), (lose_the_volume_of_pod, 0), restart_one_by_one, (scale_to, 5), roll_back_to_three,
-     delete_all_pods, back_up_three_times_and_keep_two, upgrade_without_a_quorum, reinstall_on_the_old_volumes,
-     restore_the_backup, *[fill_the_store] * (ENGINE == "memory"))
+     delete_all_pods, back_up_three_times_and_keep_two, download_a_backup, correct_a_bad_upgrade,
+     upgrade_without_a_quorum, reinstall_on_the_old_volumes, restore_the_backup, *[fill_the_store] * (ENGINE == "memory"))

@@ -2,12 +2,12 @@
 import os
 import re
 
-import containers
 from control_plane import (CHART, CORE, NAMESPACE, NODE_COUNT, ZONE_COUNT, api, define_third_party_kinds, helm,
                            kubectl, start_api_server, start_controllers)
 from harness import log, wait_for
 from kubelet import DOMAIN, caches, claim_path, failures, pods, resolve, start_kubelet
 from load import Client, Load
+from runtime import prepare
 
 NAME = "metastore"
 WAIT = ("--wait", "--timeout=5m")
@@ -62,7 +62,7 @@ def verify():
 
 
 def startup():
-    containers.prepare(resolve)
+    prepare(resolve)
     start_api_server()
     define_third_party_kinds()
     start_controllers()
@@ -115,7 +115,7 @@ def back_up_three_times_and_keep_two():
         wait_for("the backup ends", lambda: failures or api.call(
             "GET", f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/backup{number}")["status"].get("succeeded"), 120)
         assert not failures, failures
-    (pod,) = (name for name in pods if name.startswith("backup2"))
+    pod = kubectl("get", "pods", "--selector=job-name=backup2", "--output=jsonpath={.items[0].metadata.name}")
     State.backup_file = re.search(r"[^/\s]+\.backup", log(pod))[0]
     files = set(os.listdir(claim_path(f"{NAME}-backup"))) - {"lost+found"}
     assert len(files) == 2 and State.backup_file in files, files

@@ -1,16 +1,15 @@
 #!/bin/sh
-# Usage: run.sh BUILD IMAGE ENGINES [SCENARIO...]
+# Usage: run.sh BUILD ENGINES [SCENARIO...]
 #
-# Tests the Helm chart and the Compose file with the OCI archive IMAGE. The scenarios are values,
+# Tests the Helm chart and the Compose file with the image in BUILD/dist. The scenarios are values,
 # plain, secure and compose. The secure scenario uses the last of ENGINES, and the others the first.
 # KUBE_BIN names a directory with helm, docker-compose, kubectl, kube-apiserver, kube-scheduler and
 # kube-controller-manager. If it is not set, micromamba installs these programs below build/.
 set -eu
 here=$(realpath "$(dirname "$0")")
 build=$(realpath "$1")
-IMAGE_ARCHIVE=$(realpath "$2")
-engines=${3% }
-shift 3
+engines=${2% }
+shift 2
 [ $# -gt 0 ] || set -- values plain secure compose
 
 if [ "$(id -u)" -ne 0 ]; then
@@ -18,8 +17,7 @@ if [ "$(id -u)" -ne 0 ]; then
     exit 0
 fi
 KUBE_BIN=$("$here/../kubernetes/programs.sh" kubernetes-helm docker-compose)
-PYTHONPATH=$here/../kubernetes
-export KUBE_BIN IMAGE_ARCHIVE PYTHONPATH
+export KUBE_BIN DIST="$build/dist" PYTHONPATH="$here/../kubernetes:$here/../dist"
 
 status=0
 for scenario in "$@"; do

@@ -6,8 +6,8 @@ import os
 import ssl
 import subprocess
 
-from control_plane import NAMESPACE, Cache, api, kubectl
-from harness import DIR, ENGINE, METASTORECTL, main, run, wait_for
+from control_plane import CHART, NAMESPACE, Cache, api, helm, kubectl
+from harness import DIR, ENGINE, METASTORECTL, log, main, run, wait_for
 from kubelet import claim_path
 from load import Client
 from release import (NAME, State, back_up_three_times_and_keep_two, client, create_secret, install,
@@ -69,7 +69,6 @@ def clients_need_a_certificate():
 def enable_authentication():
     """Runs the commands of the guide."""
     metastorectl("user", "add", "root", stdin=PASSWORD + "\n")
-    metastorectl("role", "add", "root")
     metastorectl("user", "add", "backup", "--no-password")
     metastorectl("user", "grant-role", "backup", "root")
     client.log_in("root", PASSWORD)
@@ -111,6 +110,14 @@ def restore_with_existing_secrets():
         "backup": VALUES["backup"] | {"certificateSecret": f"{NAME}-backup-tls"}})
 
 
+def switch_to_a_cluster_key():
+    for setting in ("clusterKey.enabled=true", "tls.peer.enabled=false,tls.peer.existingSecret="):
+        helm("upgrade", NAME, CHART, "--reuse-values", "--no-hooks", f"--set={setting}")
+        kubectl("rollout", "status", f"statefulset/{NAME}")
+    assert "authentication=cluster-key" in log(f"{NAME}-0")
+    return verify()
+
+
 main(startup, bootstrap_three, clients_need_a_certificate, enable_authentication, (scale_to, 5), (scale_to, 3),
      (lose_the_volume_of_pod, 1), renew_the_certificates, restart_one_by_one, back_up_three_times_and_keep_two,
-     back_up_with_a_password, restore_with_existing_secrets)
+     back_up_with_a_password, restore_with_existing_secrets, switch_to_a_cluster_key, (scale_to, 1))

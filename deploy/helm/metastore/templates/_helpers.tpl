@@ -56,7 +56,7 @@ app.kubernetes.io/component: {{ last . }}
   "app.kubernetes.io/version" $root.Chart.AppVersion
   "app.kubernetes.io/managed-by" $root.Release.Service
   "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_") }}
-{{- merge (include "metastore.selectorLabels" . | fromYaml) $root.Values.commonLabels $labels | toYaml }}
+{{- merge (include "metastore.selectorLabels" . | fromYaml) (default dict $root.Values.commonLabels) $labels | toYaml }}
 {{- end }}
 
 {{/* The labels and annotations of a pod. They omit the chart's version, whose change would restart the pod. */}}
@@ -65,7 +65,7 @@ app.kubernetes.io/component: {{ last . }}
 {{- $isMember := eq (last .) "member" }}
 {{- $labels := ternary $values.podLabels $values.jobPodLabels $isMember -}}
 labels:
-  {{- merge (include "metastore.selectorLabels" . | fromYaml) $labels $values.commonLabels | toYaml | nindent 2 }}
+  {{- merge (include "metastore.selectorLabels" . | fromYaml) (default dict $labels) (default dict $values.commonLabels) | toYaml | nindent 2 }}
 {{- with ternary $values.podAnnotations $values.jobPodAnnotations $isMember }}
 annotations:
   {{- toYaml . | nindent 2 }}
@@ -103,7 +103,7 @@ annotations:
 {{- range list "" (printf ".%s" $namespace) (printf ".%s.svc" $namespace) (printf ".%s.svc.%s" $namespace .Values.clusterDomain) }}
 {{- $hosts = concat $hosts (list (print $name .) (print $name "-headless" .) (print "*." $name "-headless" .)) }}
 {{- end }}
-{{- concat $hosts .Values.extraHosts | join "," }}
+{{- concat $hosts (default list .Values.extraHosts) | join "," }}
 {{- end }}
 
 {{/* ---- parts of pods ---- */}}

@@ -5,7 +5,7 @@ metadata:
   name: {{ include "metastore.fullname" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- merge (dict) .Values.serviceMonitor.labels (include "metastore.labels" (list . "member") | fromYaml) | toYaml | nindent 4 }}
+    {{- merge (dict) (default dict .Values.serviceMonitor.labels) (include "metastore.labels" (list . "member") | fromYaml) | toYaml | nindent 4 }}
 spec:
   # This selects the headless Service, so members that are not ready are scraped too.
   selector:

@@ -19,7 +19,7 @@
 {{- $rules := dict }}
 {{- with $required }}{{ $_ := set $rules "requiredDuringSchedulingIgnoredDuringExecution" . }}{{ end }}
 {{- with $preferred }}{{ $_ := set $rules "preferredDuringSchedulingIgnoredDuringExecution" . }}{{ end }}
-{{- $affinity := deepCopy .Values.affinity }}
+{{- $affinity := deepCopy (default dict .Values.affinity) }}
 {{- if and $rules (not (hasKey $affinity "podAntiAffinity")) }}
 {{- $_ := set $affinity "podAntiAffinity" $rules }}
 {{- end -}}

@@ -6,14 +6,15 @@ import os
 import socket
 import struct
 import subprocess
-import tarfile
 import threading
+from pathlib import Path
 
+from container import default_seccomp, unpack_image
 from harness import DIR, run
 from hosts import create_network
 
 GATEWAY = "192.0.2.1"
-ROOT = f"{DIR}/rootfs"
+ROOT = f"{DIR}/root"
 RUNC = ["runc", "--root=/run/runc"]
 
 image = {}  # the "config" section of the image's configuration
@@ -27,20 +28,6 @@ def write(path, text):
     with open(path, "w") as file:
         file.write(text)
     return path
-
-
-def unpack_image():
-    with tarfile.open(os.environ["IMAGE_ARCHIVE"]) as archive:
-        def blob(descriptor):
-            return archive.extractfile("blobs/" + descriptor["digest"].replace(":", "/"))
-
-        manifest = json.load(blob(json.load(archive.extractfile("index.json"))["manifests"][0]))
-        image.update(json.load(blob(manifest["config"]))["config"])
-        os.mkdir(ROOT)
-        for layer in manifest["layers"]:
-            compression = ["--gzip"] if layer["mediaType"].endswith("gzip") else []
-            subprocess.run(["tar", "--extract", "--numeric-owner", *compression, f"--directory={ROOT}"],
-                           input=blob(layer).read(), check=True)
 
 
 def serve_dns(listener, resolve):
@@ -64,7 +51,7 @@ def prepare(resolve):
     create_network()
     # The bridge would otherwise change its MAC address whenever a container comes or goes.
     run("ip", "link", "set", "bridge", "address", "02:00:00:00:00:01")
-    unpack_image()
+    image.update(unpack_image(Path(DIR))[1])
     atexit.register(remove_containers)
     listener = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     listener.bind((GATEWAY, 53))
@@ -113,7 +100,7 @@ def tmpfs(destination, size):
 
 
 class Container:
-    """A container without capabilities. Its output is appended to NAME.log."""
+    """A container without capabilities, under the default seccomp profile. Its output is appended to NAME.log."""
 
     def __init__(self, name, sandbox, *, command, arguments, environment, user, mounts, is_read_only, memory_bytes):
         self.name, self.id = name, f"{os.path.basename(DIR)}-{len(containers)}-{name}"
@@ -136,7 +123,8 @@ class Container:
                 {"type": "sysfs", "source": "sysfs", "destination": "/sys", "options": ["ro"]},
                 {"type": "cgroup", "source": "cgroup", "destination": "/sys/fs/cgroup", "options": ["ro"]},
                 *sandbox.mounts, *mounts],
-            "linux": {"cgroupsPath": self.id, "resources": {"memory": {"limit": memory_bytes}} if memory_bytes else {},
+            "linux": {"cgroupsPath": self.id, "seccomp": default_seccomp(),
+                      "resources": {"memory": {"limit": memory_bytes}} if memory_bytes else {},
                       "namespaces": [{"type": "network", "path": f"/run/netns/{sandbox.name}"},
                                      *({"type": kind} for kind in ("pid", "ipc", "uts", "mount"))]}}
         bundle = os.path.dirname(write(f"{sandbox.dir}/{self.id}/config.json", json.dumps(config)))
@@ -147,16 +135,16 @@ class Container:
     def is_running(self):
         return self.process is not None and self.process.poll() is None
 
-    def execute(self, *command, stdin="", seconds=60):
-        """Runs a command in the container, and returns its subprocess.CompletedProcess."""
-        return subprocess.run([*RUNC, "exec", self.id, *command], input=stdin, capture_output=True, text=True,
-                              check=False, timeout=seconds)
+    def execute(self, *command, stdin=""):
+        """Runs a command in the container, and returns its subprocess.CompletedProcess with bytes."""
+        return subprocess.run([*RUNC, "exec", self.id, *command], input=stdin.encode(), capture_output=True,
+                              check=False, timeout=60)
 
     def output(self, *command, stdin=""):
         """Runs a command that must succeed in the container, and returns its output."""
         result = self.execute(*command, stdin=stdin)
         assert result.returncode == 0, f"{' '.join(command)}: {result.stdout}{result.stderr}"
-        return result.stdout
+        return result.stdout.decode()
 
     def stop(self, grace_seconds):
         """Sends SIGTERM, and SIGKILL after the grace period. Returns the exit status."""
