@@ -46,7 +46,8 @@ def is_healthy(name):
 
 
 def verify():
-    wait_for("the services are healthy voters", lambda: all(map(is_healthy, services)) and client.members() == [*services], 120)
+    wait_for("the services are healthy voters",
+             lambda: all(map(is_healthy, services)) and client.members() == [*services], 120)
     if not loads:
         loads.append(Load(client))
     return loads[0].verify(addresses())

@@ -107,8 +107,8 @@ class Pod(threading.Thread):
 
     def report(self, phase, is_ready=False):
         self.is_ready = is_ready
-        status = {"phase": phase, "conditions": [
-            {"type": kind, "status": str(is_ready), "lastTransitionTime": now()} for kind in ("Ready", "ContainersReady")]}
+        status = {"phase": phase, "conditions": [{"type": kind, "status": str(is_ready), "lastTransitionTime": now()}
+                                                 for kind in ("Ready", "ContainersReady")]}
         if self.sandbox:
             status |= {"podIP": self.sandbox.address, "podIPs": [{"ip": self.sandbox.address}]}
         code = api.status("PATCH", f"{CORE}/pods/{self.name}/status",

@@ -136,4 +136,5 @@ def fill_the_store():
 main(startup, bootstrap_three, placement_and_disruption_budget, host_names, kubectl_scale_changes_no_member,
      (scale_to, 5), (scale_to, 3), (lose_the_volume_of_pod, 0), restart_one_by_one, (scale_to, 5), roll_back_to_three,
      delete_all_pods, back_up_three_times_and_keep_two, download_a_backup, correct_a_bad_upgrade,
-     upgrade_without_a_quorum, reinstall_on_the_old_volumes, restore_the_backup, *[fill_the_store] * (ENGINE == "memory"))
+     upgrade_without_a_quorum, reinstall_on_the_old_volumes, restore_the_backup,
+     *[fill_the_store] * (ENGINE == "memory"))

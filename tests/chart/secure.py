@@ -44,7 +44,8 @@ def issue(certificate):
     cert, key = sign(spec["secretName"], spec.get("commonName"), "extendedKeyUsage=" + ",".join(usages),
                      "keyUsage=digitalSignature", *["subjectAltName=" + ",".join(names)] * bool(names))
     manifest = kubectl("create", "secret", "generic", spec["secretName"], f"--from-file=tls.crt={cert}",
-                       f"--from-file=tls.key={key}", f"--from-file=ca.crt={DIR}/ca.crt", "--dry-run=client", "--output=json")
+                       f"--from-file=tls.key={key}", f"--from-file=ca.crt={DIR}/ca.crt",
+                       "--dry-run=client", "--output=json")
     kubectl("apply", "--server-side", "--filename=-", stdin=manifest)
 
 

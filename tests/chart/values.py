@@ -76,12 +76,14 @@ GOOD_VALUES = {
         "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"},
                            "relabelings": [{"action": "labeldrop", "regex": "a"}],
                            "metricRelabelings": [{"action": "labeldrop", "regex": "b"}]},
-        "antiAffinity": {"node": "required"}, "nodeSelector": {"disk": "ssd"}, "priorityClassName": "system-node-critical",
+        "antiAffinity": {"node": "required"}, "nodeSelector": {"disk": "ssd"},
+        "priorityClassName": "system-node-critical",
         "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
             {"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}},
         "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "ScheduleAnyway"}],
         "tolerations": [{"operator": "Exists"}], "serviceAccountName": "default", "commonLabels": {"team": "1"},
-        "podLabels": {"a": "b"}, "podAnnotations": {"a": "b"}, "jobPodLabels": {"c": "d"}, "jobPodAnnotations": {"c": "d"}},
+        "podLabels": {"a": "b"}, "podAnnotations": {"a": "b"},
+        "jobPodLabels": {"c": "d"}, "jobPodAnnotations": {"c": "d"}},
 }
 
 
