@@ -62,7 +62,7 @@ void leader_change_explain(const struct leader_change *change,
                            char dst[static LEADER_CHANGE_TEXT_BYTES])
 {
     const char *text = causes[change->cause].text;
-    char who[48] = "the previous leader";
+    char who[56] = "the previous leader";
 
     if (change->previous != 0) {
         (void)snprintf(who, sizeof(who), "the previous leader, member %" PRIu64 ",",
