@@ -35,6 +35,11 @@ struct auto_join {
     size_t listed_count;
     uint64_t list_hash;
     bool may_join;
+    /*
+     * True if the leader has had a member for this node. If that member disappears, the cluster is
+     * being shrunk, and this node is about to be stopped. It must then not add itself.
+     */
+    bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
     struct last_response responses[MS_STATUS_MEMBERS_MAX]; /* In the order of the contacts. */
     char
@@ -159,7 +164,11 @@ static void check_leader(struct auto_join *join, const struct auto_response *res
         finish(join, MS_OFFLINE_STEP_JOIN);
         return;
     }
-    join->may_join = join->may_join || member != NULL;
+    if (member != NULL) {
+        join->may_join = true;
+        join->was_expected = (member->flags & MS_CONF_VOTER) == 0 &&
+                             (member->data_id == 0 || member->data_id == join->request->data_id);
+    }
     set_reason(join, response->text[0] != '\0' ? response->text : "the leader is being asked");
 }
 
@@ -193,7 +202,7 @@ static void fill_request(void *ctx, struct auto_request *out)
 
     out->operation = AUTO_QUERY;
     if (join->may_join) {
-        out->operation = AUTO_JOIN;
+        out->operation = join->was_expected ? AUTO_CLAIM : AUTO_JOIN;
         out->data_id = join->request->data_id;
         memcpy(out->urls, join->own_urls, sizeof(join->own_urls));
     }

@@ -5,15 +5,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/clock.h"
 #include "common/log.h"
 #include "raftd/conf/membership.h"
 
 /*
- * Number of election timeouts that a new learner has to start its workers. After that time, an
- * unreachable learner no longer counts toward --max-learners, so that it cannot block other nodes.
+ * A learner that has been unreachable for this many election timeouts no longer counts toward
+ * --max-learners, so that it cannot block other nodes.
  */
-#define START_TIMEOUTS 10u
+#define LEARNER_TIMEOUTS 10u
 
 struct step {
     struct member_leader *leader;
@@ -88,7 +87,7 @@ static bool remove_member(const struct step *step, const struct ms_conf_member *
  * Adds a learner, or gives a data id to `reserved` if that is not NULL. A new member's id is the
  * log index of the entry that adds it, so that no id is ever used twice.
  */
-static bool add_learner(const struct step *step, const struct ms_conf_member *reserved,
+static void add_learner(const struct step *step, const struct ms_conf_member *reserved,
                         const char *urls, uint64_t data_id)
 {
     struct member_goal goal = {.operation = MS_MEMBER_ADD_LEARNER,
@@ -101,12 +100,10 @@ static bool add_learner(const struct step *step, const struct ms_conf_member *re
         goal = (struct member_goal){.operation = MS_MEMBER_UPDATE_URL, .id = reserved->id};
     }
     (void)snprintf(goal.peer_url, sizeof(goal.peer_url), "%.*s", MS_PEER_URL_BYTES - 1, urls);
-    if (!propose(step, &goal, data_id)) {
-        return false;
+    if (propose(step, &goal, data_id)) {
+        ms_log(MS_LOG_INFO, data_id != 0 ? "adding a node as a learner" : "reserving a member",
+               MS_F_U64("member", goal.id), MS_F_STR("url", urls));
     }
-    ms_log(MS_LOG_INFO, data_id != 0 ? "adding a node as a learner" : "reserving a member",
-           MS_F_U64("member", goal.id), MS_F_STR("url", urls));
-    return true;
 }
 
 /* ---- joining ---- */
@@ -114,16 +111,14 @@ static bool add_learner(const struct step *step, const struct ms_conf_member *re
 static size_t count_learners(const struct step *step)
 {
     const struct member_leader *leader = step->leader;
-    const bool may_be_starting =
-        leader->joined_at.ns != 0 && ms_clock_elapsed_ms(leader->joined_at, leader->now) <
-                                         START_TIMEOUTS * leader->options->election_timeout_ms;
     size_t count = 0;
 
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
         count += !is_voter(member) && member->data_id != 0 &&
-                 (may_be_starting || is_reachable(step, member));
+                 member_leader_absent_ms(leader, member) <
+                     LEARNER_TIMEOUTS * leader->options->election_timeout_ms;
     }
     return count;
 }
@@ -144,8 +139,6 @@ static bool has_quorum(const struct step *step)
 
 static bool replace(const struct step *step, const struct ms_conf_member *old)
 {
-    const struct member_service_callbacks *calls = &step->leader->options->calls;
-
     if (is_reachable(step, old)) {
         explain(step,
                 "member %" PRIu64 " has this node's peer URL and is still reachable; if this "
@@ -154,7 +147,8 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
         return false;
     }
     /* A removal that cannot be committed would take effect once the old data directory is back. */
-    if (!calls->is_established(calls->ctx) || !has_quorum(step)) {
+    if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
+        !has_quorum(step)) {
         explain(step, "the leader is checking which members are reachable");
         return false;
     }
@@ -177,11 +171,14 @@ static bool join(const struct step *step)
     }
     if (member != NULL && member->data_id != 0) {
         step->response->is_done = true;
+    } else if (member == NULL && request->operation == AUTO_CLAIM) {
+        explain(step, "this node's member was removed; to add the node again, run metastore "
+                      "--resize-cluster with a list that includes it");
     } else if (learners >= step->leader->options->max_learners) {
         explain(step, "the cluster has %zu learner%s, which is the leader's --max-learners",
                 learners, learners == 1 ? "" : "s");
-    } else if (add_learner(step, member, request->urls, request->data_id)) {
-        step->leader->joined_at = step->leader->now;
+    } else {
+        add_learner(step, member, request->urls, request->data_id);
     }
     return false;
 }
@@ -279,7 +276,7 @@ static void resize(const struct step *step)
     }
     for (const char *rest = step->request->urls; auto_codec_next_member(&rest, urls);) {
         if (membership_find_urls(step->conf, urls) == NULL) {
-            (void)add_learner(step, NULL, urls, 0);
+            add_learner(step, NULL, urls, 0);
             return;
         }
     }
@@ -304,7 +301,7 @@ bool auto_leader_step(struct member_leader *leader, const struct auto_request *r
         explain(&step, "a membership change or a leadership transfer is in progress");
         return false;
     }
-    if (request->operation == AUTO_JOIN) {
+    if (request->operation != AUTO_RESIZE) {
         return join(&step);
     }
     resize(&step);

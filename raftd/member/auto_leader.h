@@ -10,7 +10,7 @@
  * other data directory can ever act as that member.
  *
  * AUTO_RESIZE removes the members that are not listed. For each listed node that is not a member,
- * it adds a reserved member: a learner without a data id. AUTO_JOIN gives that member to the node.
+ * it adds a reserved member: a learner without a data id. Joining gives that member to the node.
  */
 #ifndef METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
 #define METASTORE_RAFTD_MEMBER_AUTO_LEADER_H

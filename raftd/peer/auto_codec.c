@@ -61,6 +61,7 @@ static bool has_valid_urls(const struct auto_request *request)
     case AUTO_QUERY:
         return count == 0;
     case AUTO_JOIN:
+    case AUTO_CLAIM:
         return count == 1 && request->data_id != 0 && strcmp(urls, request->urls) == 0;
     case AUTO_RESIZE:
         return count >= 1 && count <= MS_STATUS_MEMBERS_MAX;
@@ -72,7 +73,7 @@ int auto_codec_decode_request(const uint8_t *data, size_t len_bytes, struct auto
 {
     size_t target_bytes;
 
-    if (len_bytes < REQUEST_HEADER_BYTES || data[0] < AUTO_QUERY || data[0] > AUTO_RESIZE ||
+    if (len_bytes < REQUEST_HEADER_BYTES || data[0] < AUTO_QUERY || data[0] > AUTO_CLAIM ||
         data[1] != 0) {
         return MS_EPROTO;
     }

@@ -33,6 +33,7 @@ enum auto_operation {
     AUTO_QUERY = 1,  /* Change nothing. */
     AUTO_JOIN = 2,   /* Make the sender a learner, in place of any member that has its URL. */
     AUTO_RESIZE = 3, /* Make the members match a list. */
+    AUTO_CLAIM = 4,  /* Like AUTO_JOIN, but only if a member with the sender's URL exists. */
 };
 
 enum auto_state {
@@ -49,10 +50,10 @@ enum auto_state {
 
 struct auto_request {
     enum auto_operation operation;
-    uint64_t data_id;               /* For AUTO_JOIN: the id of the sender's data directory. */
+    uint64_t data_id;               /* When joining: the id of the sender's data directory. */
     char target[MS_PEER_URL_BYTES]; /* The peer URL of the node that the sender dialed. */
     /*
-     * For AUTO_JOIN, the sender's peer URLs. For AUTO_RESIZE, the peer URLs of each wanted member,
+     * When joining, the sender's peer URLs. For AUTO_RESIZE, the peer URLs of each wanted member,
      * with a space between members. Otherwise empty.
      */
     char urls[MS_CONFIG_CLUSTER_BYTES];

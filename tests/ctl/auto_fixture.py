@@ -5,9 +5,9 @@ import itertools
 import json
 import os
 import shutil
+import socket
 import subprocess
 import threading
-import time
 
 from fixture import LIVENESS_DEADLINE, NODE, TIMEOUT_S, Case, Process, b64, free_ports, until
 
@@ -131,9 +131,8 @@ class AutoCase(Case):
         """Checks that a node explains its wait, keeps running, and turns clients away."""
         self.wait_for_log(number, reason)
         self.assertIsNone(self.nodes[number].poll())
-        started = time.monotonic()
-        self.assertEqual(self.request(number, "GET", "/readyz")[0], 0)
-        self.assertLess(time.monotonic() - started, TIMEOUT_S)
+        with socket.create_connection(("127.0.0.1", self.port[number]), TIMEOUT_S) as client:
+            self.assertEqual(client.recv(1), b"")
 
     def enable_authentication(self):
         self.eventually(lambda: self.call(0, "auth/user/add", name="root", password="secret"))

@@ -232,29 +232,58 @@ class Scaling(Cluster):
 
     def test_a_learner_that_was_removed_before_it_had_data(self):
         self.create(1)
-        self.start(2)
-        self.eventually(lambda: os.path.exists(f"{self.dir}/db-1/members"))
+        self.start(2, options=[f"--listen-peer-urls={self.peer[5]}"])  # The leader cannot reach this port.
         self.wait_for_log(1, "joined the cluster")
         self.crash(1)
-        self.start(2)
         self.resize(1)
+        self.start(2)
         self.assert_waits(1, "run metastore --resize-cluster")
         self.resize(2)
         self.settle(2)
 
+    def test_a_learner_that_is_down_does_not_block_other_nodes(self):
+        self.create(1)
+        self.start(2, options=[f"--listen-peer-urls={self.peer[5]}"])
+        self.wait_for_log(1, "joined the cluster")
+        self.crash(1)
+        self.start(3, 2)
+        self.wait_for_log(2, "joined the cluster")
+        self.start(3)
+        self.settle(3)
+
+    def test_a_node_that_waits_for_its_turn_gives_up_when_the_cluster_shrinks(self):
+        self.create(1)
+        self.resize(3)
+        self.start(3, 1, options=["--auto-membership=false", "--join", "--request-timeout=60s"])  # It stays a learner.
+        self.eventually(lambda: self.request(1, "GET", "/readyz?exclude=non_learner")[0] == 200)
+        self.start(3)
+        self.assert_waits(2, "the cluster has 1 learner")
+        self.resize(2)
+        self.assert_waits(2, "member was removed")
+        self.resize(1)
+        self.settle(1)
+        self.resize([0, 2])
+        self.settle([0, 2])
+
+    def test_an_interrupted_deletion_is_completed(self):
+        self.options = ["--wal-dir=wal"]
+        self.create(2)
+        self.resize(1)
+        self.assert_waits(1, "member was removed")
+        self.stop(1)
+        os.rename(f"{self.dir}/db-1/removed", f"{self.dir}/db-1/discarding")
+        self.start(2)
+        self.settle(2)
+        self.assertEqual(len([name for name in os.listdir(f"{self.dir}/wal") if "." not in name]), 2)
+        self.assert_nothing_lost()
+
     def test_a_voter_that_forgot_the_removal_gets_its_vote(self):
         self.create(2)
-        self.writer.stop()
-        self.stop(0, 1)
-        # This is the state of node 1 if node 0 loses power before it has stored the commit index.
-        self.start(2)
-        cluster_id = []
-        self.eventually(lambda: (status := self.call(1, "maintenance/status"))
-                        and not cluster_id.append(status["header"]["cluster_id"]))
-        self.stop(1)
+        cluster_id = self.call(1, "cluster/member/list")["header"]["cluster_id"]
+        self.stop(1, 0)
+        # Node 1 knows of a removal that node 0 has forgotten in a power failure.
         with open(f"{self.dir}/db-1/removed", "w") as file:
-            file.write(cluster_id[0])
-        self.stop(0)
+            file.write(cluster_id)
         self.start(2)
         self.wait_for_log(1, "the cluster still lists it")
         self.settle(2)
