@@ -34,6 +34,15 @@ class Bootstrap(Cluster):
         self.assert_waits(0, "--join forbids a new cluster")
         self.stop(0)
 
+    def test_a_killed_node_leaves_no_process_behind(self):
+        for delay_ms in range(0, 40, 2):
+            self.start(2, 0)
+            self.wait_for_log(0, "loaded the peer credentials")
+            time.sleep(delay_ms / 4000)  # The kill must hit the lookup helper while it starts.
+            self.nodes[0].kill()
+            self.assertEqual(self.nodes[0].line(), "")
+            self.crash(0)
+
     def test_an_interrupted_bootstrap_continues(self):
         for number, text in (0, "bootstrapping a new"), (0, "adding a node as a learner"), (1, "joined the cluster"):
             with self.subTest(text):
