@@ -235,6 +235,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "member remove ID",
                                         "leader",
                                         "leader transfer [ID]",
+                                        "events [--since TIME]",
                                         "snapshot",
                                         "backup FILE [--local]",
                                         "auth reset-root HASH",
