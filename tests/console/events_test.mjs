@@ -16,7 +16,7 @@ scenario('an election is listed with its cause and its local time', async (tools
     await open('#events', follower);
     await see('Times are in your time zone, America/St_Johns');
     await follower.killWorker('storaged');
-    await rows(page, /Worker · error .*storaged/).waitFor();
+    await rows(page, /Worker · warning killed .*storaged/).waitFor();
     const killedMs = Date.now();
 
     await leader.kill();
