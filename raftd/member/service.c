@@ -41,6 +41,7 @@ struct request {
     uint32_t attempt;
     node_id sent_to;
     raft_term sent_term;
+    bool was_resent; /* The request was sent more than once to the leader of sent_term. */
     struct ms_instant sent_at;
     raft_index done_index;
     struct ms_instant retry_at;
@@ -147,6 +148,10 @@ static void postpone(struct member_service *service, struct request *request,
 static void handle_outcome(struct member_service *service, struct request *request,
                            const struct member_outcome *outcome, struct ms_instant now)
 {
+    if (outcome->code == MS_MEMBER_NO_LEADER && request->was_resent) {
+        /* The former leader may have proposed an earlier attempt, which can still be committed. */
+        return;
+    }
     if (outcome->code == MS_MEMBER_BUSY || outcome->code == MS_MEMBER_NO_LEADER) {
         postpone(service, request, outcome->code, outcome->text, now);
     } else if (outcome->code != MS_MEMBER_OK) {
@@ -261,8 +266,8 @@ static void send_to_leader(struct member_service *service, struct request *reque
     struct member_peer_request peer_request;
     uint8_t bytes[MEMBER_CODEC_BYTES_MAX];
     char text[MS_MEMBER_TEXT_BYTES];
-    bool repeated = request->sent_term != 0;
 
+    request->was_resent = request->sent_term != 0;
     request->attempt++;
     request->sent_to = basic->lead;
     request->sent_term = basic->term;
@@ -281,7 +286,7 @@ static void send_to_leader(struct member_service *service, struct request *reque
     if (service->options.calls.send_control(
             service->options.calls.ctx, basic->lead, PEERS_CONTROL_MEMBER_REQUEST, bytes,
             member_codec_encode_request(&peer_request, bytes)) != MS_OK &&
-        !repeated) {
+        !request->was_resent) {
         (void)snprintf(text, sizeof(text), "the leader, member %" PRIu64 ", cannot be reached",
                        basic->lead);
         postpone(service, request, MS_MEMBER_NO_LEADER, text, now);

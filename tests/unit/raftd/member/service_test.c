@@ -261,6 +261,26 @@ Test(member_service, outcome_is_unknown_if_the_leader_is_lost_and_none_comes)
     world_fini(&world);
 }
 
+Test(member_service, rejected_resend_leaves_the_outcome_unknown)
+{
+    struct world world;
+
+    world_init(&world, true);
+    world_submit(&world, 2, MS_MEMBER_REMOVE, 3, "");
+    world_run_all(&world);
+    world_deliver(&world);
+    cr_assert_eq(world.log_count, 1);
+    world_pass_ms(&world, ELECTION_MS);
+    cr_assert_eq(world.control_count, 1, "the request is sent again");
+    world.leader = 0; /* The leader steps down with the change in its log. */
+    world_deliver(&world);
+    world_deliver(&world);
+    world_pass_ms(&world, 1);
+    world_pass_ms(&world, DEADLINE_MS);
+    world_expect(&world, 2, MS_MEMBER_UNKNOWN);
+    world_fini(&world);
+}
+
 Test(member_service, without_a_leader_it_waits_an_election_timeout)
 {
     struct world world;
