@@ -58,7 +58,7 @@ class Faults(BackupCase):
     @needs_mounts
     @needs_bindfs
     def test_a_hanging_directory_does_not_block_the_node(self):
-        """Like NFS, bindfs has no unnamed temporary files."""
+        # Like NFS, bindfs has no unnamed temporary files.
         self.path("remote").mkdir()
         server = self.spawn("bindfs", "-f", "--no-allow-other", "remote", self.backups)
         until(self.backups.is_mount)
@@ -85,7 +85,7 @@ class Faults(BackupCase):
 
     def test_members_share_a_directory_and_take_no_backup_without_a_quorum(self):
         _, *others = self.start("--request-timeout=500", size=3)
-        until(lambda: sum("-00000004-" in name for name in self.files()) == 3)
+        until(lambda: len({name.split("-")[2] for name in self.files() if int(name.split("-")[3]) > 3}) == 3)
         self.assertEqual(self.metric(FAILURES), 0)
         for node in others:
             self.assertEqual(node.stop(), 0)
