@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from backup_fixture import FAILURES, LAST_SUCCESS, BackupCase
-from fixture import CTL, FAILED, NODE, UNAVAILABLE, free_ports, until
+from fixture import CTL, FAILED, NODE, UNAVAILABLE, as_export, free_ports, until
 
 needs_mounts = unittest.skipUnless(os.environ.get("MS_TEST_MOUNTS"), "SKIP: mounting needs root")
 needs_bindfs = unittest.skipUnless(shutil.which("bindfs"), "SKIP: bindfs is not installed")
@@ -108,6 +108,15 @@ class Faults(BackupCase):
         self.assertEqual(backup.status(), UNAVAILABLE)
         self.ctl("check", "cut", status=FAILED)
         self.ctl("restore", "cut", "--data-dir=restored", status=FAILED)
+
+    def test_a_large_import_from_a_pipe_is_checked_in_a_temporary_file(self):
+        self.node, = self.start_cluster(1)
+        export = as_export((str(number), "v" * 2**20) for number in range(17))
+        self.ctl("import", stdin=export, status=FAILED, TMPDIR="missing")
+        self.assertIn("set TMPDIR", self.stderr)
+        self.ctl("import", stdin=export[:-9], status=FAILED, TMPDIR=self.dir)
+        self.assertEqual(self.raw("list", "--count"), "0")
+        self.assertEqual(self.ctl("import", stdin=export, TMPDIR=self.dir), "imported 17\n")
 
     def test_a_download_uses_tls_and_restores_users_leases_and_history(self):
         self.execute("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=node", "-addext",

@@ -1,10 +1,9 @@
 """Helpers for the tests of backups."""
-import base64
 import os
 import pathlib
 import random
 
-from fixture import ApiCase, as_export, until
+from fixture import ApiCase, until
 
 LAST_SUCCESS = "metastore_backup_last_success_timestamp_seconds"
 FAILURES = "metastore_backup_failures_total"
@@ -29,9 +28,9 @@ class BackupCase(ApiCase):
         return f"--backup-key-file={self.path(name)}"
 
     def fill(self, count):
-        """Writes `count` values of 100 kB that compress badly."""
-        values = (base64.b64encode(random.randbytes(75_000)).decode() for _ in range(count))
-        self.ctl("import", stdin=as_export((f"/{n}", value) for n, value in enumerate(values)))
+        """Writes `count` values of 75 kB that cannot be compressed."""
+        for number in range(count):
+            self.send("PUT", f"/{number}", random.randbytes(75_000))
 
     def restart(self):
         old = self.node
