@@ -157,14 +157,22 @@ groups:
           description: "The 99th percentile of the fsync latency on {{ $labels.instance }} exceeds 250 ms."
           runbook_url: deploy/docs/troubleshooting.md#requests-are-slow
 
-      - alert: MetastoreDiskFull
-        expr: metastore_wal_full == 1
+      - alert: MetastoreOutOfSpace
+        expr: metastore_wal_full == 1 or metastore_store_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A node is out of disk space.
+          summary: A node is out of disk space or memory.
           description: "{{ $labels.instance }} rejects writes."
           runbook_url: deploy/docs/troubleshooting.md#out-of-disk-space-or-memory
+
+      - alert: MetastoreQuotaExceeded
+        expr: max by (job, namespace) (metastore_alarm_active{alarm="NOSPACE"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The NOSPACE alarm is active.
+          description: "Job {{ $labels.job }} rejects puts until the alarm is cleared."
+          runbook_url: deploy/docs/troubleshooting.md#the-quota-is-exceeded
 
       - alert: MetastoreDiskSpaceLow
         expr: min without (dir) (metastore_disk_free_bytes / metastore_disk_size_bytes) < 0.1

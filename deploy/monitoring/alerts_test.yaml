@@ -128,8 +128,29 @@ tests:
       - expr: *firing
         eval_time: 16m
         exp_samples:
-          - {labels: '{alertname="MetastoreDiskFull", instance="a"}', value: 1}
+          - {labels: '{alertname="MetastoreOutOfSpace", instance="a"}', value: 1}
           - {labels: '{alertname="MetastoreNodeNotServing", instance="a"}', value: 1}
+
+  - name: one node reaches its memory limit, and the quota is exceeded
+    interval: 1m
+    input_series:
+      - series: 'metastore_wal_full{job="db", instance="a"}'
+        values: 0x60
+      - series: 'metastore_store_full{job="db", instance="a"}'
+        values: 0x9 1x50
+      - series: 'metastore_alarm_active{job="db", instance="a", alarm="NOSPACE"}'
+        values: 0x9 1x50
+      - series: 'metastore_alarm_active{job="db", instance="a", alarm="CORRUPT"}'
+        values: 1x60
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="MetastoreOutOfSpace", instance="a"}', value: 1}
+          - {labels: '{alertname="MetastoreQuotaExceeded"}', value: 1}
 
   - name: a member keeps lagging while the leader changes
     interval: 1m

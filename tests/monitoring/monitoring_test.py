@@ -38,8 +38,9 @@ class Rules(ApiCase):
 class Cluster(ApiCase):
     def setUp(self):
         super().setUp()
-        self.nodes = self.start_cluster(3, "--election-timeout=1000", "--backup-interval=1h",
-                                        each=[[f"--backup-dir={self.dir}/backups"]] * 3)
+        backups = pathlib.Path(self.dir, "backups")
+        backups.mkdir()
+        self.nodes = self.start_cluster(3, "--election-timeout=1000", f"--backup-dir={backups}")
         self.node = self.nodes[0]
         self.address = f"127.0.0.1:{free_ports(1)[0]}"
         config = pathlib.Path(self.dir, "prometheus.yaml")
