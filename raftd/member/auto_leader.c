@@ -12,7 +12,7 @@
  * A learner that has been unreachable for this many election timeouts no longer counts toward
  * --max-learners, so that it cannot block other nodes.
  */
-#define LEARNER_TIMEOUTS 10u
+#define LEARNER_TIMEOUTS 30u
 
 struct step {
     struct member_leader *leader;

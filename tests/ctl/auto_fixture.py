@@ -56,8 +56,8 @@ class AutoCase(Case):
                 self.nodes[number] = Process(
                     (*self.wrapper, NODE, "--auto-membership", f"--name=db-{number}", f"--node-dir=db-{number}",
                      f"--advertise-peer-urls={self.peer[number]}", self.listing(size), f"--port={self.port[number]}",
-                     f"--memory-dir={self.dir}", "--memory-limit=256M", "--heartbeat-interval=20",
-                     "--election-timeout=300", f"--liveness-deadline={LIVENESS_DEADLINE}", *self.credentials,
+                     f"--memory-dir={self.dir}", "--memory-limit=256M", "--heartbeat-interval=50",
+                     "--election-timeout=500", f"--liveness-deadline={LIVENESS_DEADLINE}", *self.credentials,
                      *self.options, *options), stdout=subprocess.PIPE, stderr=log, env=self.env, cwd=self.dir)
 
     def crash(self, *numbers):
@@ -79,7 +79,7 @@ class AutoCase(Case):
 
     def resize(self, size, status=0, timeout="30s"):
         self.execute(*self.wrapper, NODE, "--resize-cluster", self.listing(size), f"--request-timeout={timeout}",
-                     "--heartbeat-interval=20", *self.credentials, status=status)
+                     "--heartbeat-interval=50", *self.credentials, status=status)
 
     def log(self, number):
         with open(f"{self.dir}/db-{number}.log") as log:
