@@ -7,11 +7,12 @@ import {setTimeout as pause} from 'node:timers/promises';
 import {scenario} from './fixture.mjs';
 import {underLoad} from './load.mjs';
 
-scenario('README screenshot', ({page, node, open, see}) => underLoad(node, 1500, async () => {
+scenario('README screenshot', ({page, node, open, see}) => underLoad(node, 600, async () => {
     await open('#overview');
     await pause(48000);
     await node.killWorker('storaged');
     await pause(26000);
     await see('storaged restarted');
+    await see('The cluster is healthy');
     await page.screenshot({path: `${process.env.MS_CONSOLE_DIR}/console.png`});
-}), {viewport: {width: 1200, height: 1000}, colorScheme: 'dark'});
+}), {size: 3, viewport: {width: 1200, height: 1010}, colorScheme: 'dark'});
