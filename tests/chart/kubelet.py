@@ -83,7 +83,7 @@ class Pod(threading.Thread):
         super().__init__(daemon=True)
         self.name, self.metadata, self.spec = pod["metadata"]["name"], pod["metadata"], pod["spec"]
         self.security = self.spec["securityContext"]
-        self.dir = f"{DIR}/pods/{self.metadata['uid']}"
+        self.dir = f"/run/pods/{self.metadata['uid']}"
         self.sandbox = self.container = None
         self.volumes, self.projected, self.is_ready, self.restarts = {}, {}, False, 0
         pods[self.name] = self

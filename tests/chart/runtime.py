@@ -1,5 +1,4 @@
 """Runs containers from the project's image with runc, on a bridge network with a DNS server."""
-import atexit
 import itertools
 import json
 import os
@@ -10,7 +9,7 @@ import threading
 from pathlib import Path
 
 from container import default_seccomp, unpack_image
-from harness import DIR, run
+from harness import DIR, cleanups, run
 from hosts import create_network
 
 GATEWAY = "192.0.2.1"
@@ -19,6 +18,7 @@ RUNC = ["runc", "--root=/run/runc"]
 
 image = {}  # the "config" section of the image's configuration
 containers = []
+launching = threading.Lock()
 serial_numbers = itertools.count(10)
 
 
@@ -52,17 +52,17 @@ def prepare(resolve):
     # The bridge would otherwise change its MAC address whenever a container comes or goes.
     run("ip", "link", "set", "bridge", "address", "02:00:00:00:00:01")
     image.update(unpack_image(Path(DIR))[1])
-    atexit.register(remove_containers)
+    cleanups.append(remove_containers)
     listener = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     listener.bind((GATEWAY, 53))
     threading.Thread(target=serve_dns, args=(listener, resolve), daemon=True).start()
 
 
 def remove_containers():
-    """Kills all containers and removes their cgroups."""
+    """Kills all containers and removes their cgroups. No container can start afterwards."""
+    launching.acquire()
     for container in containers:
-        if container.is_running():
-            subprocess.run([*RUNC, "delete", "--force", container.id], check=False, capture_output=True)
+        container.stop(0)
 
 
 class Sandbox:
@@ -103,9 +103,7 @@ class Container:
     """A container without capabilities, under the default seccomp profile. Its output is appended to NAME.log."""
 
     def __init__(self, name, sandbox, *, command, arguments, environment, user, mounts, is_read_only, memory_bytes):
-        self.name, self.id = name, f"{os.path.basename(DIR)}-{len(containers)}-{name}"
-        containers.append(self)
-        self.process = None
+        self.id = f"{name}-{os.urandom(4).hex()}"
         # As in Kubernetes and Docker, a command replaces both the entry point and its default arguments.
         arguments = command + arguments if command else image["Entrypoint"] + (arguments or image.get("Cmd") or [])
         variables = dict(entry.split("=", 1) for entry in image.get("Env", []))
@@ -128,12 +126,13 @@ class Container:
                       "namespaces": [{"type": "network", "path": f"/run/netns/{sandbox.name}"},
                                      *({"type": kind} for kind in ("pid", "ipc", "uts", "mount"))]}}
         bundle = os.path.dirname(write(f"{sandbox.dir}/{self.id}/config.json", json.dumps(config)))
-        with open(f"{DIR}/{name}.log", "a") as output:
+        with launching, open(f"{DIR}/{name}.log", "a") as output:
             self.process = subprocess.Popen([*RUNC, "run", f"--bundle={bundle}", self.id], stdin=subprocess.DEVNULL,
                                             stdout=output, stderr=output, start_new_session=True)
+            containers.append(self)
 
     def is_running(self):
-        return self.process is not None and self.process.poll() is None
+        return self.process.poll() is None
 
     def execute(self, *command, stdin=""):
         """Runs a command in the container, and returns its subprocess.CompletedProcess with bytes."""

@@ -17,6 +17,7 @@ METASTORECTL = f"{BUILD}/metastorectl"
 STORE_ENVIRONMENT = {"METASTORE_STORAGE": ENGINE, "METASTORE_MEMORY_DIR": DIR}
 
 processes = {}
+cleanups = []  # functions that main() calls before it stops the processes
 
 
 def kube(program):
@@ -143,6 +144,8 @@ def main(*checks):
                 break
             passed += 1
     finally:
+        for cleanup in cleanups:
+            cleanup()
         for name in list(processes):
             stop(name)
     print(f"{passed} of {len(checks)} checks passed")
