@@ -41,10 +41,9 @@ static int check_disk_space(const struct store_node *node, struct ms_err *err)
     return MS_OK;
 }
 
-static void request_backup(void *ctx, uint64_t request_id, bool with_log)
+static void request_backup(void *ctx, uint64_t request_id)
 {
-    const struct ms_control_take_snapshot take = {
-        .request = request_id, .with_log = with_log, .checks_space = 1};
+    const struct ms_control_take_snapshot take = {.request = request_id, .checks_space = 1};
     struct store_node *node = ctx;
 
     store_node_take_snapshot(node, &take);

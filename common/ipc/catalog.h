@@ -744,9 +744,8 @@ struct ms_store_result {
 };
 
 enum ms_backup_format {
-    MS_BACKUP_ETCD = 0,     /* etcd's format, without the SHA-256 (storaged/etcd/schema.h) */
-    MS_BACKUP_NATIVE = 1,   /* storaged/snapshot/format.h */
-    MS_BACKUP_WITH_LOG = 2, /* the native format, with the log entries that are not yet applied */
+    MS_BACKUP_ETCD = 0,   /* etcd's format, without the SHA-256 (storaged/etcd/schema.h) */
+    MS_BACKUP_NATIVE = 1, /* storaged/snapshot/format.h */
 };
 
 /*

@@ -110,8 +110,7 @@ static struct api_backup *start_backup(struct api_backups *backups, uint32_t ins
                                       .format = (enum ms_backup_format)read->format,
                                       .fd = -1,
                                       .stream = backup->stream};
-        backups->request_snapshot(backups->ctx, backup->snapshot_request_id,
-                                  backup->format == MS_BACKUP_WITH_LOG);
+        backups->request_snapshot(backups->ctx, backup->snapshot_request_id);
     }
     return backup;
 }
@@ -303,7 +302,7 @@ int api_backups_handle(struct api_backups *backups, const struct ms_ipc_message 
         }
         return MS_OK;
     }
-    if (read.format > MS_BACKUP_WITH_LOG) {
+    if (read.format > MS_BACKUP_NATIVE) {
         return MS_EPROTO;
     }
     if (backup == NULL && read.offset == 0) {

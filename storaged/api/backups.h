@@ -55,7 +55,7 @@ struct api_backups {
      * Requests a snapshot. The result is delivered through api_backups_taken() or
      * api_backups_failed(), possibly before this callback returns.
      */
-    void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id, bool with_log);
+    void (*request_snapshot)(void *ctx, uint64_t snapshot_request_id);
     /* Arranges for api_backups_collect() to be called whenever fd is readable. */
     int (*watch)(void *ctx, int fd, struct ms_err *err);
     void *ctx;

@@ -23,6 +23,7 @@ class Command(BackupCase):
         for name in ("remote", "local-pipe", "remote-pipe"):
             self.assertTrue(self.path(name).read_bytes() == self.path("local").read_bytes(), name)
         self.ctl("backup", "stale", "--local", *remote)
+        self.assertIn("lacks the log entries that the member has not applied", self.stderr)
         self.assertIn("21 keys", self.ctl("check", "stale"))
         self.assertFalse(self.path("denied").exists())
 
@@ -45,7 +46,8 @@ class Command(BackupCase):
         self.path("cut").write_bytes(self.path(file).read_bytes()[:-1])
         for command in (["check"], ["restore", "--data-dir=restored"]):
             for arguments, text in (([file], "is encrypted"), ([file, wrong], "wrong backup key"),
-                                    (["cut", key], "corrupt or truncated")):
+                                    (["cut", key], "corrupt or truncated"),
+                                    ([os.path.dirname(self.node.socket), key], "is not a regular file")):
                 self.assertIn(text, self.ctl(*command, *arguments, status=FAILED) + self.stderr)
                 self.assertFalse(self.path("restored").exists())
             self.assertIn("2 keys", self.ctl(*command, file, key))

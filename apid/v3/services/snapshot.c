@@ -116,12 +116,9 @@ static void send_next_native(struct rpc *rpc)
 
 static void begin_native(struct rpc *rpc, const struct store_result *result)
 {
-    const struct v3_backup_request *request = rpc->request;
-
     (void)result;
     /* This field shares its memory with the read that came before. */
-    rpc->backup =
-        (struct store_backup){.format = request->local ? MS_BACKUP_WITH_LOG : MS_BACKUP_NATIVE};
+    rpc->backup = (struct store_backup){.format = MS_BACKUP_NATIVE};
     rpc->on_request_end = end_native;
     rpc->on_sent = send_next_native;
     send_next_native(rpc);
@@ -131,6 +128,10 @@ void v3_backup_download(struct rpc *rpc)
 {
     const struct v3_backup_request *request = rpc->request;
 
+    /*
+     * Even a local backup holds only applied entries. A later entry might revoke the permission of
+     * this client.
+     */
     if (request->local) {
         begin_native(rpc, NULL);
     } else {

@@ -308,8 +308,13 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
     if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
     }
-    rc =
-        check->keys.count > 0 && S_ISREG(st.st_mode) ? MS_ENOENT : check_etcd(check, absolute, err);
+    /* With a key, only an encrypted file is trusted. Anybody could have written another source. */
+    if (check->keys.count > 0) {
+        return S_ISREG(st.st_mode)
+                   ? check_backup(check, absolute, err)
+                   : ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", path);
+    }
+    rc = check_etcd(check, absolute, err);
     if (rc != MS_ENOENT) {
         return rc;
     }

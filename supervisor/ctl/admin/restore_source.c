@@ -134,24 +134,27 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
 {
     const char *name = source->name;
     struct stat st;
-    const bool is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
-    int rc;
 
-    request->work = MS_OFFLINE_RECOGNIZE_ETCD;
-    rc = env->keys->count > 0 && !is_dir ? MS_ENOENT
-                                         : env->run(env->ctx, request, -1, &source->info, err);
-    if (rc != MS_ENOENT) {
-        source->is_etcd = true;
-        return rc == MS_OK ? convert_etcd(env, request, source, err) : rc;
-    }
-    source->is_dir = is_dir;
-    if (source->is_dir) {
-        return extract(env, request, source, err);
+    /* With a key, only an encrypted file is trusted. Anybody could have written another source. */
+    if (env->keys->count == 0) {
+        int rc;
+
+        request->work = MS_OFFLINE_RECOGNIZE_ETCD;
+        rc = env->run(env->ctx, request, -1, &source->info, err);
+        if (rc != MS_ENOENT) {
+            source->is_etcd = true;
+            return rc == MS_OK ? convert_etcd(env, request, source, err) : rc;
+        }
+        source->is_dir = stat(name, &st) == 0 && S_ISDIR(st.st_mode);
+        if (source->is_dir) {
+            return extract(env, request, source, err);
+        }
     }
     source->fd = ms_file_open(AT_FDCWD, name, O_RDONLY);
     if (source->fd < 0) {
-        return errno == EISNAM ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
-                               : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
+        return errno == EISNAM || errno == EISDIR
+                   ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
+                   : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
     }
     return env->keys->count > 0 || backup_is_encrypted(source->fd) ? decrypt(env, source, err)
                                                                    : MS_OK;

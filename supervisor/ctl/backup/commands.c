@@ -238,6 +238,11 @@ int ctl_backup_remote(struct command_context *ctx, struct ms_err *err)
         rc = download(&command, &ctx->client, err);
         ctx->client.interrupt_fd = -1;
     }
+    if (rc == MS_OK && arguments_has(ctx->arguments, OPTION_LOCAL)) {
+        (void)fputs("warning: this backup lacks the log entries that the member has not applied; "
+                    "to include them, run the command on the member with -S\n",
+                    stderr);
+    }
     rc = end(&command, rc, err);
     /* The other exit statuses of the data commands do not describe a failure of a backup. */
     return rc == MS_OK || rc == MS_EUSAGE || rc == MS_EUNAVAILABLE ? rc : MS_EIO;
