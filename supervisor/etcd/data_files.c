@@ -1,6 +1,7 @@
 #include "supervisor/etcd/data_files.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdarg.h>
@@ -9,7 +10,10 @@
 #include <unistd.h>
 
 #include "common/dir.h"
+#include "common/file.h"
 #include "common/identity_file.h"
+#include "common/log.h"
+#include "common/node_files.h"
 #include "supervisor/datadir/wal_dir.h"
 
 #define PATH_BYTES (MS_CONFIG_PATH_BYTES + 64)
@@ -51,10 +55,12 @@ static bool has_match(const char *dir, const char *name, const char *pattern)
 static const char *find_database(const char *dir)
 {
     char member[PATH_BYTES];
+    struct stat st;
 
     /* etcd makes its directory private, so another user can only see that it exists. */
     (void)snprintf(member, sizeof(member), "%s/member", dir);
-    if (exists(dir, "member") && faccessat(AT_FDCWD, member, R_OK | X_OK, AT_EACCESS) != 0) {
+    if (lstat(member, &st) == 0 && !S_ISREG(st.st_mode) &&
+        faccessat(AT_FDCWD, member, R_OK | X_OK, AT_EACCESS) != 0) {
         return "member/snap/db";
     }
     if (exists(dir, "snap/db")) {
@@ -176,4 +182,20 @@ bool etcd_data_files_report(const struct ms_config *config, FILE *out)
         print_remedy(config, dir, database, out);
     }
     return database != NULL;
+}
+
+void etcd_data_files_block(int dir_fd)
+{
+    static const char text[] =
+        "This directory holds data of metastore, which etcd cannot read. This file keeps etcd from\n"
+        "starting here with an empty store. To return to etcd, see the guide \"Migrating from etcd\".\n";
+    const int fd =
+        openat(dir_fd, MS_NODE_FILE_ETCD_GUARD, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+
+    if (fd < 0 ? errno != EEXIST
+               : !ms_file_write_at(fd, text, sizeof(text) - 1, 0) || fsync(dir_fd) != 0) {
+        ms_log(MS_LOG_WARN, "cannot write the file that keeps etcd from using this data directory",
+               MS_F_STR("file", MS_NODE_FILE_ETCD_GUARD), MS_F_STR("error", strerror(errno)));
+    }
+    ms_file_close(fd);
 }

@@ -1,6 +1,6 @@
 /*
- * Recognizes a data directory that holds etcd's files. A node must not start on one, because it
- * would serve an empty store in place of the user's data.
+ * Keeps metastore and etcd from starting on each other's data directories. Either program would
+ * serve an empty store in place of the user's data.
  */
 #ifndef METASTORE_SUPERVISOR_ETCD_DATA_FILES_H
 #define METASTORE_SUPERVISOR_ETCD_DATA_FILES_H
@@ -15,5 +15,12 @@
  * `out`, with the command that converts the data for this configuration. Modifies no file.
  */
 bool etcd_data_files_report(const struct ms_config *config, FILE *out);
+
+/*
+ * Creates a regular file where etcd keeps its data, so that etcd fails to start on the directory
+ * dir_fd. An existing entry is left alone. A failure is only logged, because the node must also
+ * start on a disk that is full or read-only.
+ */
+void etcd_data_files_block(int dir_fd);
 
 #endif

@@ -143,6 +143,16 @@ class EtcdCommand(Case):
                 self.assertEqual(contents(self.dir), before)
             shutil.rmtree(f"{self.dir}/old")
 
+    @needs_etcd
+    def test_etcd_does_not_start_on_the_data_of_metastore(self):
+        node = self.start_server(ETCD, *self.flags)
+        self.ctl("put", "/kept", "yes")
+        self.assertEqual(node.stop(), 0)
+        self.assertNotEqual(self.spawn("etcd", *self.flags).status(), 0)
+        self.assertNotIn("member", self.ctl("check", "one.etcd"))
+        self.start_server(ETCD, *self.flags)
+        self.assertEqual(self.raw("get", "/kept"), "yes")
+
     def printed_commands(self, *flags):
         """Returns the commands that metastore prints when it is started on etcd's files."""
         self.execute(ETCD, *flags, status=FAILED)
