@@ -51,6 +51,17 @@ test_replacing_etcd() {
     }
     checksums() { find /etc/default/etcd /var/lib/etcd -type f -exec sha256sum {} + | sort; }
 
+    printf '[Service]\nExecStart=/bin/sleep infinity\n' >/etc/systemd/system/etcd.service
+    systemctl start etcd
+    before=$(etcd_pid)
+    dpkg -i /input/metastore.deb /input/metastore-etcd.deb
+    dpkg -i /input/metastore-etcd.deb
+    dpkg --purge metastore-etcd metastore
+    [ "$(etcd_pid)" = "$before" ] || fail "the package restarted or stopped a service that is not its own"
+    systemctl stop etcd
+    rm /etc/systemd/system/etcd.service
+    systemctl daemon-reload
+
     dpkg -i /input/etcd-*.deb
     echo ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=http://127.0.0.1:2479 | tr ' ' '\n' >>/etc/default/etcd
     systemctl restart etcd
