@@ -38,6 +38,9 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
+    # Without this field, Kubernetes can recreate a deleted pod from the previous template.
+    rollingUpdate:
+      partition: 0
   selector:
     matchLabels:
       {{- $selector | nindent 6 }}
