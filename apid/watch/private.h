@@ -36,9 +36,9 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * Limit on the size of one watch message. New events are normally dispatched directly to a watch.
- * If the events of one revision exceed this limit, the watch reads them from history instead. The
- * fragments of a large message also have about this size.
+ * Size limit for the events of one revision that are dispatched directly to a watch. The watch
+ * reads a larger revision from history instead. If a client accepts fragments, this is also the
+ * approximate size of one fragment.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 

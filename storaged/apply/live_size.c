@@ -86,7 +86,7 @@ static bool count_key(void *ctx, const struct ms_kv *kv)
 
 int live_size_count_step(struct live_size *size, struct engine *engine, struct ms_err *err)
 {
-    /* Deleted keys are visited too, so that a long run of them cannot prolong one step. */
+    /* Include deleted keys, so that they count toward the limit on keys per step. */
     const struct ms_scan scan = {.from = size->last_bytes > 0 ? size->last : NULL,
                                  .from_bytes = size->last_bytes,
                                  .after = size->last_bytes > 0,

@@ -68,7 +68,7 @@
 #define BOLT_PAGE_OVERFLOW_AT  12
 #define BOLT_PAGE_HEADER_BYTES 16
 
-/* Offsets in the fields of a meta page, counted from the end of the page header, and their size. */
+/* Offsets of the fields of a meta page, counted from the end of the page header. */
 #define BOLT_META_MAGIC_AT      0
 #define BOLT_META_VERSION_AT    4
 #define BOLT_META_PAGE_BYTES_AT 8
@@ -77,7 +77,7 @@
 #define BOLT_META_PAGES_AT      40
 #define BOLT_META_TXID_AT       48
 #define BOLT_META_CHECKSUM_AT   56
-#define BOLT_META_BYTES         64
+#define BOLT_META_BYTES         64 /* total size of these fields */
 
 /* Offsets in branch and leaf elements. Both kinds have the same size. */
 #define BOLT_BRANCH_POSITION_AT  0

@@ -16,8 +16,8 @@
 struct etcd_member_files {
     bool is_dir;             /* true if the given path is a directory */
     char database[PATH_MAX]; /* the database or snapshot; in a directory, it may not exist */
-    char snap_dir[PATH_MAX]; /* "" if the file is not in a member's directory */
-    char wal_dir[PATH_MAX];  /* "" if the file is not in a member's directory */
+    char snap_dir[PATH_MAX]; /* "" if the source is a lone database file */
+    char wal_dir[PATH_MAX];  /* "" if the source is a lone database file */
 };
 
 /*

@@ -42,7 +42,7 @@ bool backup_name_parse(const char *text, struct backup_name *out)
     struct tm fields = {0};
     time_t time_s;
 
-    /* The field widths keep the numbers in range, and the comparison below rejects all the rest. */
+    /* sscanf() is lenient, so the parsed name is formatted again below and compared with text. */
     if (sscanf(text,
                BACKUP_NAME_PREFIX "%16" SCNx64 "-%39[a-z0-9.]-%18" SCNu64 "-%16[0-9TZ]-r%19" SCNu64,
                &name.cluster_id, name.source, &name.sequence, when, &name.revision) != 5 ||

@@ -18,7 +18,8 @@
 
 /*
  * Sets the fields `members`, `join`, `join_index` and `cluster_token` from the file in
- * config->node_dir. Returns MS_ENOENT if there is no such file, MS_ECORRUPT or MS_EIO.
+ * config->node_dir. Returns MS_ENOENT if the file is missing, MS_ECORRUPT if it is malformed, and
+ * MS_EIO if it cannot be read.
  */
 int members_file_read(struct ms_config *config, struct ms_err *err);
 

@@ -69,7 +69,7 @@ static void set_number(const struct translator *t, struct etcd_setting *setting,
     setting->text = etcd_settings_format(t->settings, "%" PRId64, number);
 }
 
-/* Moves a value into the range of a native option, and records a change for the warning. */
+/* Clamps a value to the range of a native option. A changed value causes a warning at startup. */
 static void limit(const struct translator *t, struct etcd_setting *setting, const char *name)
 {
     const struct ms_option *option = ms_option_find(name, strlen(name));

@@ -61,8 +61,8 @@ static bool write_slots(struct job *job, int fd)
     }
     job->found_empty_file = st.st_size == 0;
     /*
-     * Allocate the whole file in advance, so that it can record a disk that fills up. This is
-     * optional: without it, a write below fails only if its own slot does not fit.
+     * Allocate the whole file in advance, so that events can still be saved when the disk is full.
+     * A failure is ignored, because the writes below report their own errors.
      */
     if (st.st_size < size_bytes) {
         (void)fallocate(fd, 0, 0, size_bytes);
