@@ -14,6 +14,7 @@
 
 /* The initial cluster version, which a cluster keeps until its version is first raised. */
 #define MS_CLUSTER_VERSION_1 1u
+/* Released in 0.2.0. The commands of this version and their results must not change. */
 #define MS_CLUSTER_VERSION_2 2u
 
 /*
