@@ -41,6 +41,12 @@ struct auto_join {
      */
     bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
+    struct ms_instant dialed_at; /* When a member last dialed this node, or 0. */
+    /*
+     * The loop time before which this node does not bootstrap. The list may be out of date, and the
+     * members that it lacks need this time to dial this node.
+     */
+    uint64_t listens_until_ms;
     struct last_response responses[MS_STATUS_MEMBERS_MAX]; /* In the order of the contacts. */
     char
         leader_reason[MS_ERR_TEXT_BYTES]; /* Why the leader's last response did not end the wait. */
@@ -57,16 +63,20 @@ static void finish(struct auto_join *join, enum ms_offline_step step)
     uv_stop(&join->transport.loop);
 }
 
+static bool is_recent(const struct auto_join *join, struct ms_instant at)
+{
+    const uint64_t fresh_ms = FRESH_HEARTBEATS * join->request->config.heartbeat_interval_ms;
+
+    return at.ns != 0 && ms_clock_elapsed_ms(at, ms_clock_now()) <
+                             (fresh_ms > FRESH_MS_MIN ? fresh_ms : FRESH_MS_MIN);
+}
+
 /* Returns the state in the recent response of a contact, or 0 if there is none. */
 static int state_of(const struct auto_join *join, size_t position)
 {
     const struct last_response *last = &join->responses[position];
-    const uint64_t fresh_ms = FRESH_HEARTBEATS * join->request->config.heartbeat_interval_ms;
 
-    return last->at.ns != 0 && ms_clock_elapsed_ms(last->at, ms_clock_now()) <
-                                   (fresh_ms > FRESH_MS_MIN ? fresh_ms : FRESH_MS_MIN)
-               ? (int)last->state
-               : 0;
+    return is_recent(join, last->at) ? (int)last->state : 0;
 }
 
 static bool any_is(const struct auto_join *join, enum auto_state state)
@@ -95,14 +105,27 @@ static size_t find_obstacle(const struct auto_join *join)
     return position;
 }
 
-static void try_bootstrap(struct auto_join *join)
+static bool may_bootstrap(const struct auto_join *join)
 {
     const struct ms_config *config = &join->request->config;
 
-    if (config->id == 1 && !config->join && !join->knows_cluster &&
-        find_obstacle(join) == join->listed_count) {
+    return config->id == 1 && !config->join && !join->knows_cluster &&
+           find_obstacle(join) == join->listed_count;
+}
+
+static void try_bootstrap(struct auto_join *join)
+{
+    if (may_bootstrap(join) && uv_now(&join->transport.loop) >= join->listens_until_ms) {
         finish(join, MS_OFFLINE_STEP_BOOTSTRAP);
     }
+}
+
+static void on_dialed_by_member(void *ctx)
+{
+    struct auto_join *join = ctx;
+
+    join->knows_cluster = true;
+    join->dialed_at = ms_clock_now();
 }
 
 /* ---- responses from members ---- */
@@ -267,6 +290,10 @@ static const char *describe(const struct auto_join *join, char text[static MS_ER
         return "this node has no data, and the cluster has no leader that could add "
                "it; " RESTORE_HINT;
     }
+    if (is_recent(join, join->dialed_at)) {
+        return "a member of an existing cluster connects to this node, but no listed member "
+               "responds; restart this node with all members in --initial-cluster";
+    }
     if (join->knows_cluster) {
         return "a cluster has existed, but none of its members responds; " RESTORE_HINT
                ". To start without data, stop all nodes, and empty their data directories";
@@ -284,8 +311,13 @@ static void on_timer(uv_timer_t *timer)
     struct auto_join *join = timer->data;
     const struct ms_instant now = ms_clock_now();
     char text[MS_ERR_TEXT_BYTES];
-    const char *reason = describe(join, text);
+    const char *reason;
 
+    if (may_bootstrap(join)) {
+        try_bootstrap(join);
+        return;
+    }
+    reason = describe(join, text);
     if (strcmp(reason, join->logged) != 0 ||
         ms_clock_elapsed_ms(join->logged_at, now) >= REPEAT_MS) {
         ms_log(MS_LOG_WARN, "waiting to become a member", MS_F_STR("reason", reason));
@@ -299,6 +331,7 @@ static void on_timer(uv_timer_t *timer)
 static int run(struct auto_join *join, const struct auto_join_fds *fds)
 {
     const uint64_t interval_ms = join->request->config.election_timeout_ms;
+    const uint64_t listen_ms = peers_redial_ms(join->transport.peers);
 
     for (size_t i = 0; i < fds->listener_count; i++) {
         const int rc = peers_add_listener(join->transport.peers, fds->listeners[i], join->err);
@@ -308,8 +341,11 @@ static int run(struct auto_join *join, const struct auto_join_fds *fds)
         }
     }
     join->listed_count = join->transport.contact_count;
-    (void)uv_timer_start(&join->transport.timer, on_timer, interval_ms, interval_ms);
-    try_bootstrap(join);
+    uv_update_time(&join->transport.loop);
+    join->listens_until_ms = uv_now(&join->transport.loop) + listen_ms;
+    /* The first timeout is chosen so that the timer also fires at listens_until_ms. */
+    (void)uv_timer_start(&join->transport.timer, on_timer, (listen_ms - 1) % interval_ms + 1,
+                         interval_ms);
     (void)uv_run(&join->transport.loop, UV_RUN_DEFAULT);
     return join->rc;
 }
@@ -326,6 +362,7 @@ int auto_join_run(struct ms_offline_request *request, const struct auto_join_fds
     const struct peers_events events = {.auto_respond = respond,
                                         .auto_fill = fill_request,
                                         .auto_received = on_response,
+                                        .dialed_by_member = on_dialed_by_member,
                                         .ctx = &join};
     int rc = ms_config_own_urls(config, join.own_urls);
 

@@ -1,7 +1,6 @@
 #include "supervisor/auto_membership.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -17,7 +16,6 @@
 #include "common/config/initial_cluster.h"
 #include "common/file.h"
 #include "common/log.h"
-#include "common/node_files.h"
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/datadir/removal.h"
 #include "supervisor/helper.h"
@@ -192,7 +190,7 @@ static int discard(struct supervisor *s, struct ms_err *err)
            "deleting the obsolete data of this node's removed member, in order to join again",
            MS_F_STR("data_dir", s->config.node_dir));
     rc = removal_discard(&s->datadir, &s->config, err);
-    s->config = s->options->config;
+    reload_reset_config(&s->options->config, &s->config);
     return rc == MS_OK ? member_id_load(&s->config, err) : rc;
 }
 
@@ -229,9 +227,7 @@ static int become_member(struct wait *wait, struct ms_err *err)
             rc = discard(s, err);
         } else if (s->config.id != 0 && !removal.is_removed) {
             break;
-        } else if (s->config.id == 0 &&
-                   (removal.is_removed ||
-                    faccessat(s->datadir.dir_fd, MS_NODE_DIR_SNAPSHOTS, F_OK, 0) == 0)) {
+        } else if (s->config.id == 0 && (removal.is_removed || removal_finds_data(&s->datadir))) {
             rc = ms_err_set(err, MS_ECORRUPT, 0,
                             "data dir %s holds data, but its identity file was lost; start this "
                             "node with an empty data directory",

@@ -2,14 +2,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/decimal.h"
+#include "common/dir.h"
 #include "common/file.h"
 #include "common/kv/memdb_dirs.h"
+#include "common/log.h"
 #include "common/node_files.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/log_owner.h"
@@ -18,6 +23,11 @@
 #define TEMPORARY_NAME  REMOVAL_FILE_NAME ".new"
 #define DISCARDING_NAME "discarding"
 #define TEXT_BYTES      24
+#define ENTRY_BYTES     (MS_CONFIG_PATH_BYTES + 64)
+
+/* An operator may have made these directories mount points, or links to another disk. */
+static const char *const movable[] = {MS_NODE_DIR_WAL, MS_NODE_DIR_ROCKS_LOG, MS_NODE_DIR_SNAPSHOTS,
+                                      MS_NODE_DIR_ROCKS_STATE};
 
 int removal_read(const struct datadir *datadir, const struct ms_config *config, struct removal *out,
                  struct ms_err *err)
@@ -39,21 +49,12 @@ int removal_read(const struct datadir *datadir, const struct ms_config *config, 
     return rc;
 }
 
-/* Removes an entry of the directory. If the entry links to a log in --wal-dir, removes that too. */
 static int remove_entry(const struct ms_config *config, const char *name, struct ms_err *err)
 {
-    char path[PATH_MAX];
-    char log_dir[PATH_MAX];
-    bool has_log;
-    int rc;
+    char path[ENTRY_BYTES];
 
     (void)snprintf(path, sizeof(path), "%s/%s", config->node_dir, name);
-    /* Only the link at the log's usual place is known to lead to this node's own log. */
-    has_log = strcmp(name, config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG
-                                                                   : MS_NODE_DIR_WAL) == 0 &&
-              log_owner_resolve(path, log_dir);
-    rc = directories_remove(path, err);
-    return rc == MS_OK && has_log ? log_owner_remove_log(log_dir, err) : rc;
+    return directories_remove(path, err);
 }
 
 int removal_write(const struct datadir *datadir, const struct ms_config *config,
@@ -81,12 +82,127 @@ int removal_clear(const struct ms_config *config, struct ms_err *err)
     return remove_entry(config, REMOVAL_FILE_NAME, err);
 }
 
+/*
+ * Returns true if storaged may have created the current entry. The only subdirectories that it
+ * creates hold states (storaged/engine/state_epochs.h). Others, such as lost+found, are not ours.
+ */
+static bool is_data(const struct ms_dir *dir)
+{
+    struct stat st;
+
+    return fstatat(dir->fd, dir->name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISDIR(st.st_mode) ||
+           fnmatch("epoch-[0-9]*", dir->name, 0) == 0 || fnmatch("gone-[0-9]*", dir->name, 0) == 0;
+}
+
+bool removal_finds_data(const struct datadir *datadir)
+{
+    bool has_data = false;
+
+    for (size_t i = 0; !has_data && i < sizeof(movable) / sizeof(movable[0]); i++) {
+        struct ms_dir dir = ms_dir_open(datadir->dir_fd, movable[i]);
+
+        while (!has_data && ms_dir_next(&dir)) {
+            has_data = is_data(&dir);
+        }
+        (void)ms_dir_close(&dir, MS_OK, movable[i], NULL); /* storaged reports such errors. */
+    }
+    return has_data;
+}
+
+/* Durably deletes the data in the directory that `path` leads to. Follows no link below it. */
+static int empty_directory(const char *path, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+    char entry[ENTRY_BYTES + NAME_MAX + 1];
+    int rc = MS_OK;
+
+    /* The old data would reappear in the new member once the disk is mounted. */
+    if (dir.error == ENOENT) {
+        return ms_err_set(
+            err, MS_EIO, 0,
+            "the target of the link %s is missing; mount its disk, or delete the link", path);
+    }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        (void)snprintf(entry, sizeof(entry), "%s/%s", path, dir.name);
+        rc = is_data(&dir) ? directories_remove(entry, err) : MS_OK;
+    }
+    rc = ms_dir_close(&dir, rc, path, err);
+    return rc == MS_OK ? datadir_sync(path, err) : rc;
+}
+
+/* Returns true if the directory `path` is below `root`, which is a real path, or if that is
+ * unknown. */
+static bool is_below(const char *path, const char *root)
+{
+    char real[PATH_MAX];
+
+    return realpath(path, real) == NULL ||
+           (strncmp(real, root, strlen(root)) == 0 && real[strlen(root)] == '/');
+}
+
+/*
+ * Returns true if the link at `path` may lead through a link that storaged has created. storaged
+ * can create links in subdirectories of the data directory, but not in the data directory itself.
+ */
+static bool may_be_redirected(const char *path, const char *node_dir)
+{
+    char root[PATH_MAX];
+    char text[PATH_MAX] = "";
+    char prefix[ENTRY_BYTES + PATH_MAX];
+    char *rest = text;
+    size_t len;
+
+    if (realpath(node_dir, root) == NULL || readlink(path, text, sizeof(text) - 1) < 0) {
+        return true;
+    }
+    len = (size_t)snprintf(prefix, sizeof(prefix), "%s", text[0] == '/' ? "" : node_dir);
+    for (const char *name; (name = strsep(&rest, "/")) != NULL;) {
+        const bool is_writable = len > 0 && is_below(prefix, root);
+        struct stat st;
+
+        len += (size_t)snprintf(prefix + len, sizeof(prefix) - len, "/%s", name);
+        if (is_writable && lstat(prefix, &st) == 0 && S_ISLNK(st.st_mode)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Deletes one of the movable directories. A mount point or an operator's link is only emptied. */
+static int discard_directory(const struct ms_config *config, const char *name, struct ms_err *err)
+{
+    const char *log_name =
+        config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG : MS_NODE_DIR_WAL;
+    char path[ENTRY_BYTES];
+    char log_dir[PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", config->node_dir, name);
+    if (lstat(path, &st) != 0 || !S_ISLNK(st.st_mode)) {
+        return rmdir(path) != 0 && errno == EBUSY ? empty_directory(path, err)
+                                                  : directories_remove(path, err);
+    }
+    if (may_be_redirected(path, config->node_dir)) {
+        ms_log(MS_LOG_WARN,
+               "deleting a link but not its target, because it leads through another link in the "
+               "data directory",
+               MS_F_STR("link", path));
+        return directories_remove(path, err);
+    }
+    if (log_owner_resolve(path, log_dir)) {
+        const int rc = directories_remove(path, err);
+
+        /* Only the link at the log's usual place is known to lead to this node's own log. */
+        return rc == MS_OK && strcmp(name, log_name) == 0 ? log_owner_remove_log(log_dir, err) : rc;
+    }
+    return empty_directory(path, err);
+}
+
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
-    static const char *const entries[] = {
-        MS_NODE_DIR_WAL,         MS_NODE_DIR_ROCKS_LOG,   MS_NODE_DIR_SNAPSHOTS,
-        MS_MEMDB_FALLBACK_DIR,   MS_NODE_DIR_ROCKS_STATE, MS_NODE_DIR_PLACEHOLDER,
-        MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED};
+    static const char *const entries[] = {MS_MEMDB_FALLBACK_DIR, MS_NODE_DIR_PLACEHOLDER,
+                                          MS_NODE_FILE_CHECKPOINT, MS_NODE_FILE_QUARANTINE,
+                                          MS_NODE_FILE_COPIED};
     int rc;
 
     if (renameat(datadir->dir_fd, REMOVAL_FILE_NAME, datadir->dir_fd, DISCARDING_NAME) != 0 &&
@@ -98,6 +214,9 @@ int removal_discard(struct datadir *datadir, const struct ms_config *config, str
     /* The identity goes first, so that the old member can never run with a part of its data. */
     if (rc == MS_OK) {
         rc = datadir_reset_identity(datadir, config, err);
+    }
+    for (size_t i = 0; rc == MS_OK && i < sizeof(movable) / sizeof(movable[0]); i++) {
+        rc = discard_directory(config, movable[i], err);
     }
     for (size_t i = 0; rc == MS_OK && i < sizeof(entries) / sizeof(entries[0]); i++) {
         rc = remove_entry(config, entries[i], err);

@@ -34,9 +34,13 @@ int removal_write(const struct datadir *datadir, const struct ms_config *config,
 /* Deletes the mark, and keeps the data. Returns MS_EIO on failure. */
 int removal_clear(const struct ms_config *config, struct ms_err *err);
 
+/* Returns true if the directory holds a Raft log, a snapshot or a RocksDB state. */
+bool removal_finds_data(const struct datadir *datadir);
+
 /*
  * Deletes the Raft log and the state in a marked directory, and gives it the identity of a new
- * directory. Other files, such as logs and backups, are kept. Returns MS_EIO on failure.
+ * directory. Mount points and the targets of an operator's links are emptied, and stay in place.
+ * Other files, such as logs and backups, are kept. Returns MS_EIO on failure.
  */
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 

@@ -1,7 +1,10 @@
 """Failures and rare paths of --auto-membership. `make test-membership` runs these tests."""
 import os
+import pathlib
 import random
+import re
 import shutil
+import signal
 import subprocess
 import time
 import unittest
@@ -10,6 +13,7 @@ from auto_fixture import AutoCase
 from fixture import FAILED
 
 can_mount = subprocess.run(["unshare", "-m", "true"], capture_output=True).returncode == 0
+can_trace = shutil.which("strace") and subprocess.run(["strace", "true"], capture_output=True).returncode == 0
 
 
 class Cluster(AutoCase):
@@ -33,6 +37,19 @@ class Bootstrap(Cluster):
         self.start(1, options=["--join"])
         self.assert_waits(0, "--join forbids a new cluster")
         self.stop(0)
+
+    def test_an_outdated_list_does_not_bootstrap_a_second_cluster(self):
+        self.create(1)
+        self.start(3)
+        old = self.settle(3)
+        self.wipe(0)
+        self.start(1)
+        self.eventually(lambda: "bootstrapping" in self.log(0) or "an existing cluster connects" in self.log(0))
+        self.assertNotIn("bootstrapping", self.log(0))
+        self.stop(0)
+        self.start(3)
+        self.assertNotIn(self.settle(3)[0], old)
+        self.assert_nothing_lost()
 
     def test_a_killed_node_leaves_no_process_behind(self):
         for delay_ms in range(0, 40, 2):
@@ -324,6 +341,99 @@ class Scaling(Cluster):
         self.eventually(lambda: self.resize(2, status=FAILED, timeout="2s") or "which is not a quorum" in self.stderr)
         self.start(3)
         self.assertEqual(self.settle(3), ids)
+
+
+class Rejoining(Cluster):
+    def path(self, name):
+        return pathlib.Path(self.dir, name)
+
+    def remove_second_node(self):
+        self.resize(1)
+        self.assert_waits(1, "member was removed")
+
+    def add_second_node(self):
+        self.resize(2)
+        self.eventually(lambda: self.nodes[1].poll() is not None or self.log(1).count("joined the cluster") == 2)
+        self.assertIsNone(self.nodes[1].poll(), self.log(1))
+        return self.settle(2)[1]
+
+    def test_reloaded_options_are_kept(self):
+        self.path("backups").mkdir()
+        self.path("backup.key").touch(0o600)
+        self.path("backup.key").write_text(os.urandom(32).hex())
+        self.path("node.ini").write_text("backup-dir = backups\nbackup-interval = 1s\n")
+        self.start(2, 1, options=["--config=node.ini"])
+        self.create(2)
+        self.path("node.ini").write_text("backup-dir = backups\nbackup-interval = 1s\nbackup-key-file = backup.key\n")
+        self.nodes[1].send_signal(signal.SIGHUP)
+        self.wait_for_log(1, "configuration reloaded")
+        self.remove_second_node()
+        self.add_second_node()
+        self.eventually(lambda: "wrote and verified" in self.log(1).rpartition("joined the cluster")[2])
+        newest = re.findall(r'scheduled backup" file=(\S+)', self.log(1))[-1]
+        self.assertEqual(self.path(newest).read_bytes()[:8], b"MSCRYPT\n")
+
+    def check_directories_on_another_disk(self, attach):
+        """`attach` puts the directory disk/NAME at db-1/NAME."""
+        self.options = ["--snapshot-count=20"]
+        names = ["wal", "snap"]
+        if os.environ.get("ROCKSDB") != "0":
+            self.options.append("--storage=rocksdb")
+            names.append("state-rocksdb")
+        self.path("db-1").mkdir()
+        self.path("foreign").mkdir()
+        self.path("foreign/file").touch()
+        for name in names:
+            self.path(f"disk/{name}/lost+found").mkdir(parents=True)
+            attach(name)
+        self.start(2, 1)
+        self.wrapper = []
+        self.eventually(lambda: self.nodes[1].poll() is not None or "waiting to become" in self.log(1))
+        self.assertIsNone(self.nodes[1].poll(), self.log(1))
+        old = self.create(2)
+        self.remove_second_node()
+        for name in names:
+            self.path(f"disk/{name}/obsolete").touch()
+            self.path(f"disk/{name}/epoch-1").symlink_to(self.path("foreign"))
+        epochs = list(self.path("disk").glob("*/epoch-*"))
+        self.assertNotIn(self.add_second_node(), old)
+        self.assert_nothing_lost()
+        self.assertEqual([path for path in [*epochs, *self.path("disk").glob("*/obsolete")] if path.exists()], [])
+        self.assertEqual(len(list(self.path("disk").glob("*/lost+found"))), len(names))
+        self.assertTrue(list(self.path("disk").glob("wal/*.wal")))
+        self.assertTrue(self.path("foreign/file").exists())
+
+    def test_links_are_emptied_and_kept(self):
+        self.check_directories_on_another_disk(lambda name: self.path(f"db-1/{name}").symlink_to(f"../disk/{name}"))
+
+    @unittest.skipUnless(can_mount and shutil.which("mount"), "a mount namespace needs root")
+    def test_mount_points_are_emptied_and_kept(self):
+        self.wrapper = ["unshare", "-m", "sh", "-ec",
+                        'for name in $(ls disk); do mount --bind disk/$name db-1/$name; done; exec "$@"', "sh"]
+        self.check_directories_on_another_disk(lambda name: self.path(f"db-1/{name}").mkdir())
+
+    def test_a_link_that_storaged_redirected_is_not_followed(self):
+        self.path("db-1/member/wal").mkdir(parents=True)
+        self.path("db-1/wal").symlink_to("member/wal")
+        self.path("foreign").mkdir()
+        self.path("foreign/file").touch()
+        self.create(2)
+        self.remove_second_node()
+        shutil.rmtree(self.path("db-1/member/wal"))
+        self.path("db-1/member/wal").symlink_to(self.path("foreign"))
+        self.add_second_node()
+        self.assertEqual(os.listdir(self.path("foreign")), ["file"])
+
+    @unittest.skipUnless(can_trace, "strace is not installed, or may not trace")
+    def test_a_stop_signal_right_after_the_removal_is_not_lost(self):
+        # The supervisor removes the directory "locks" after its event loop has ended.
+        self.wrapper = ["strace", "-D", "-o", "trace", "-P", "locks", "-e", "inject=unlinkat:signal=TERM:when=1"]
+        self.start(2, 1)
+        self.wrapper = []
+        self.create(2)
+        self.resize(1)
+        self.assertEqual(self.nodes[1].status(), 0)
+        self.assertIn("this node was removed from the cluster", self.log(1))
 
 
 class Network(Cluster):

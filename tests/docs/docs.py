@@ -114,7 +114,8 @@ def check_installed_links(root):
 def check_sample_configuration(options):
     shown = dict(re.findall(r"^#([a-z-]+) = (.*)", read("deploy/metastore.ini"), re.M))
     for option in options:
-        if option.hidden or option.name in ("config", "rocksdb"):
+        # The file may not contain "config" or "resize-cluster", and "rocksdb" is a shorthand.
+        if option.hidden or option.name in ("config", "resize-cluster", "rocksdb"):
             continue
         value = shown.pop(option.name, None)
         if value is None or option.default not in ("", value):
