@@ -50,7 +50,7 @@ static struct observed_member *find(struct member_reports *reports, node_id peer
 void member_reports_set_members(struct member_reports *reports, const struct ms_conf_state *conf,
                                 struct ms_instant now)
 {
-    struct observed_member members[MS_STATUS_MEMBERS_MAX];
+    struct observed_member members[MS_STATUS_MEMBERS_MAX] = {0};
     size_t count = 0;
 
     for (uint32_t i = 0; i < conf->member_count; i++) {

@@ -339,7 +339,10 @@ static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct
         return rc;
     }
     *has_changed = rc != MS_OK || memcmp(&keys, &schedule->keys, sizeof(keys)) != 0;
-    schedule->key_err = rc == MS_OK ? (struct ms_err){.status = MS_OK} : *err;
+    schedule->key_err = (struct ms_err){.status = MS_OK};
+    if (rc != MS_OK) {
+        schedule->key_err = *err;
+    }
     schedule->keys = keys;
     explicit_bzero(&keys, sizeof(keys));
     memcpy(schedule->key_file, path, sizeof(schedule->key_file));

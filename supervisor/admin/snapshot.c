@@ -95,8 +95,9 @@ void admin_snapshot_begin(struct client *client)
 
 static void reject_without_leader(struct client *client)
 {
-    admin_reply_error(client, "cannot get the commit index: no leader is available; use --local to "
-                              "back up this node's data");
+    admin_reply_error(
+        client,
+        "cannot get the commit index: no leader is available; to back up this node's data, run \"metastorectl backup FILE --local\"");
 }
 
 void admin_snapshot_expire(struct client *client)

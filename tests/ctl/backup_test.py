@@ -51,6 +51,8 @@ class Command(BackupCase):
                 self.assertIn(text, self.ctl(*command, *arguments, status=FAILED) + self.stderr)
                 self.assertFalse(self.path("restored").exists())
             self.assertIn("2 keys", self.ctl(*command, file, key))
+        self.ctl("backup", "inherited", METASTORE_BACKUP_KEY_FILE="key")
+        self.assertIn("2 keys", self.ctl("check", "inherited", key))
         self.path("key").chmod(0o644)
         self.ctl("backup", "file", key, status=FAILED)
         self.assertIn("chmod 600", self.stderr)

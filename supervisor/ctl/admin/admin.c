@@ -92,7 +92,10 @@ static int print_response(FILE *in, struct ms_err *err)
         first = false;
         (void)fputs(line, stdout);
     }
-    if (len <= 0) {
+    if (len <= 0 && ferror(in) && errno == EAGAIN) {
+        rc = ms_err_set(err, MS_EIO, 0,
+                        "timed out waiting for the node; it may be suspended or overloaded");
+    } else if (len <= 0) {
         rc = ferror(in) ? ms_err_set(err, MS_EIO, errno, "no response from the node")
                         : ms_err_set(err, MS_EPEER, 0, "the node closed the connection");
     } else if (fflush(stdout) != 0) {

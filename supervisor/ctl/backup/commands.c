@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -61,7 +62,10 @@ static int read_destination(struct command *command, struct ms_err *err)
 /* Call end() even after an error. */
 static int begin(struct command *command, const struct arguments *arguments, struct ms_err *err)
 {
-    const char *key_file = arguments->text[OPTION_BACKUP_KEY_FILE];
+    /* In a node's container, a manual backup is encrypted like the scheduled ones. */
+    const char *key_file = arguments_has(arguments, OPTION_BACKUP_KEY_FILE)
+                               ? arguments->text[OPTION_BACKUP_KEY_FILE]
+                               : getenv("METASTORE_BACKUP_KEY_FILE");
     struct backup_monitor *monitor = &command->options.monitor;
     int rc;
 
@@ -72,7 +76,8 @@ static int begin(struct command *command, const struct arguments *arguments, str
     *monitor = (struct backup_monitor){backup_monitor_show, &command->progress, .cancel_fd = -1};
     progress_begin(&command->progress);
     rc = read_destination(command, err);
-    if (rc == MS_OK && key_file != NULL) {
+    if (rc == MS_OK && key_file != NULL &&
+        (key_file[0] != '\0' || arguments_has(arguments, OPTION_BACKUP_KEY_FILE))) {
         rc = backup_keys_load(key_file, true, &command->keys, err);
     }
     if (rc != MS_OK || !is_stdout(command)) {

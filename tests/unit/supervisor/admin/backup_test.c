@@ -111,7 +111,7 @@ Test(admin_backup, local_backup_needs_no_leader)
     start_ready("FAKE_RAFTD=leaderless");
     expect_response(
         backup_line(""),
-        "error: cannot get the commit index: no leader is available; use --local to back up this node's data");
+        "error: cannot get the commit index: no leader is available; to back up this node's data, run \"metastorectl backup FILE --local\"");
     cr_assert_neq(access(path, F_OK), 0);
     (void)snprintf(expected, sizeof(expected), "%s: index 1, term 3, revision 7, 29 bytes", path);
     expect_response(backup_line(" --local"), expected);
@@ -123,7 +123,7 @@ Test(admin_backup, unresponsive_raftd_times_out)
     start_ready("FAKE_RAFTD=silent");
     expect_response(
         backup_line(""),
-        "error: cannot get the commit index: no leader is available; use --local to back up this node's data");
+        "error: cannot get the commit index: no leader is available; to back up this node's data, run \"metastorectl backup FILE --local\"");
     stop();
 }
 
