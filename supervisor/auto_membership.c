@@ -64,14 +64,14 @@ static int tick(struct wait *wait, struct ms_err *err)
         wait->s->stop_signal_at = ms_clock_now();
         return ms_err_set(err, MS_EAGAIN, 0, "interrupted");
     }
-    /* No apid is running. A client that is disconnected at once can try another node. */
+    /* No apid is running yet. Disconnect each client at once, so that it can try another node. */
     for (nfds_t i = POLL_LISTENERS; i < wait->fd_count; i++) {
         if (wait->fds[i].revents != 0) {
             ms_file_close(accept4(wait->fds[i].fd, NULL, NULL, SOCK_CLOEXEC));
         }
     }
     (void)uv_run(&wait->s->loop, UV_RUN_NOWAIT); /* This reloads changed TLS files. */
-    /* The next tick repeats a notification that fails. */
+    /* If a notification to the service manager fails, the next tick sends it again. */
     (void)notify_extend(EXTEND_MS, &ignored);
     (void)notify_watchdog(&ignored);
     return MS_OK;
@@ -130,7 +130,10 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     request->data_was_used = s->datadir.was_used;
     request->removed_id = removal->is_removed ? s->config.id : 0;
     request->removed_cluster_id = removal->cluster_id;
-    /* A removed node need not be in the list any more, so its URLs come from its data directory. */
+    /*
+     * A removed node may no longer be in --initial-cluster, so its URLs come from its data
+     * directory.
+     */
     if (ms_config_own_urls(&s->config, request->config.advertise_peer_urls) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
     }
@@ -158,7 +161,7 @@ static int bootstrap(struct supervisor *s, struct ms_err *err)
         return ms_err_set(err, MS_EIO, errno, "cannot generate a random cluster token");
     }
     (void)snprintf(config->cluster_token, sizeof(config->cluster_token), "%016" PRIx64, token);
-    (void)ms_config_own_urls(config, self.peer_urls); /* ask_helper() has checked them. */
+    (void)ms_config_own_urls(config, self.peer_urls); /* ask_helper() checked the URLs. */
     memset(config->members, 0, sizeof(config->members));
     (void)ms_config_add_member(config, &self); /* One member always fits. */
     config->id = self.id;

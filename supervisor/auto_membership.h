@@ -13,7 +13,8 @@ struct supervisor;
 
 /*
  * Blocks until the node is a member, and records its id. Returns at once without --auto-membership,
- * or if the data directory is that of a member. Meanwhile, client connections are closed at once.
+ * or if the data directory already belongs to a member. During the wait, client connections are
+ * closed at once.
  *
  * The listeners and the peer credentials must be ready. SIGTERM and SIGINT must be blocked. If one
  * arrives, sets s->stop_signal_at and returns MS_EAGAIN.
@@ -22,7 +23,8 @@ int auto_membership_wait(struct supervisor *s, struct ms_err *err);
 
 /*
  * Marks the data directory as that of a removed member, and logs any failure. Returns true if this
- * process can set up the node again in order to wait. Otherwise the next start waits.
+ * process can set up the node again and wait to rejoin the cluster. Otherwise the node waits at its
+ * next start.
  */
 bool auto_membership_record_removal(struct supervisor *s);
 

@@ -34,8 +34,9 @@
 #define CANCEL_MS 1000
 
 /*
- * A node that has just started cannot take a backup until it has caught up. That does not count as
- * a failure for STARTUP_MS. The status page has no notification, so it is read every CHECK_MS.
+ * A node that has just started cannot take a backup until it has caught up. The schedule waits up
+ * to STARTUP_MS for that without counting a failure. The status page does not signal changes, so
+ * the schedule reads it every CHECK_MS.
  */
 #define STARTUP_MS 30000
 #define CHECK_MS   100
@@ -118,7 +119,7 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
 
     schedule->must_find = false;
     schedule->retry_ms = 0;
-    /* A backup from the future has an unknown age, because the clock was wrong then or is now. */
+    /* If a backup's time is in the future, the clock was or is wrong, so its age is unknown. */
     if (report->has_backup && report->time_s <= now_ms / 1000) {
         set_newest(schedule, report->time_s, report->size_bytes);
         age_ms = MIN(age_ms, now_ms - report->time_s * 1000);
@@ -220,8 +221,8 @@ static int send_request(const struct backup_schedule *schedule, struct ms_err *e
     int rc = MS_OK;
 
     /*
-     * The data ID separates the backups of a member that has lost its data, and those of clusters
-     * that have the same id.
+     * With the data ID in the source name, a member that has lost its data starts a new series of
+     * backups. Clusters that have the same id also get separate series.
      */
     (void)snprintf(request.source, sizeof(request.source), "m%" PRIu64 ".%08" PRIx32, s->config.id,
                    (uint32_t)s->datadir.data_id);

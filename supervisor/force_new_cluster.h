@@ -2,8 +2,8 @@
  * Implements --force-new-cluster, which makes this node the only member of a new cluster.
  *
  * The node restores its own data directory, as `metastorectl restore` would: it keeps every entry
- * of its log, gets a new cluster id that the old members cannot connect to, and continues above
- * every revision of the old cluster. It keeps its member id.
+ * of its log, gets a new cluster id that the old members cannot connect to, and continues at a
+ * revision higher than any revision of the old cluster. It keeps its member id.
  *
  * The file `force-new-cluster` in the data directory records that the last start had the option.
  * The option is ignored while that file exists, so an option that was left in a unit file cannot

@@ -46,7 +46,7 @@ int listener_set_bind(struct listener_set *set, const struct listen_address *add
 
 /*
  * Like listener_set_bind(), for a Unix-domain socket. Replaces a socket file on which no process
- * listens. Returns MS_EBUSY if a process does, or if `path` is another kind of file.
+ * listens. Returns MS_EBUSY if a process is listening, or if `path` is another kind of file.
  */
 int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t security,
                            struct ms_err *err);

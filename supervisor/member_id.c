@@ -108,8 +108,9 @@ static bool is_listed(const struct ms_config *config, const char *urls)
 }
 
 /*
- * Rejects a Unix-domain socket that only the members file names as this node's peer URL. storaged
- * can edit that file. The URL would create a socket file, and let raftd connect to such sockets.
+ * Rejects a Unix-domain socket that only the members file names as this node's peer URL. The file
+ * is not trusted, because storaged can edit it. Such a URL would make the node create a socket
+ * file, and would let raftd connect to Unix-domain sockets.
  */
 static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
 {
@@ -193,7 +194,7 @@ int member_id_find(struct supervisor *s, struct ms_err *err)
 
 int member_id_record(struct supervisor *s, struct ms_err *err)
 {
-    /* The id is written last. Until it is, the next start begins afresh. */
+    /* The id is written last. Without the id, the next start treats the directory as new. */
     int rc = members_file_write(&s->config, err);
 
     if (rc == MS_OK) {

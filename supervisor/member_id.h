@@ -2,8 +2,8 @@
  * Determines the id of a node that was not given --id and --cluster (see finds_id in config.h).
  *
  * The id comes from the data directory if the node has started before. Otherwise it comes from
- * --initial-cluster, or with --join from the running cluster. Both functions do nothing for a node
- * that was given its id.
+ * --initial-cluster, or with --join from the running cluster. member_id_load() and member_id_find()
+ * do nothing for a node that was given its id.
  */
 #ifndef METASTORE_SUPERVISOR_MEMBER_ID_H
 #define METASTORE_SUPERVISOR_MEMBER_ID_H

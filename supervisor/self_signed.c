@@ -76,8 +76,8 @@ static bool add_extension(X509 *certificate, int nid, const char *value)
 
 /*
  * Sets a random serial number, and a subject that contains it. A client that trusts the
- * certificates of several nodes looks them up by subject. The subject has no common name, because
- * that would name a user.
+ * certificates of several nodes looks them up by subject. The subject has no common name, because a
+ * common name would be taken as a user name.
  */
 static bool set_identity(X509 *certificate)
 {

@@ -318,7 +318,10 @@ static int decode(struct decoder *decoder, const struct ms_cluster_keys *keys, s
                                          decoder->name)
                             : copy_plaintext(decoder, err);
     }
-    /* Otherwise an attacker without the key could replace the backup with an unencrypted one. */
+    /*
+     * If there is a key, reject an unencrypted file. Otherwise an attacker without the key could
+     * replace the backup with an unencrypted one.
+     */
     if (!is_encrypted) {
         return ms_err_set(err, MS_EPERM, 0,
                           "%s is not encrypted, or its first bytes are corrupt; omit "

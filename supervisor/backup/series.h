@@ -48,16 +48,16 @@ int backup_series_find_newest(const char *dir, const char *source, struct backup
 /*
  * Deletes the oldest backups in the series of `newest`, so that `keep` remain, and counts them in
  * *deleted. `keep` must be positive. A backup is never deleted if it is not older than `newest`, or
- * if it has a higher revision. The latter protects the backups of a cluster that has lost its data.
- * If a deletion fails, the function continues, and then returns MS_EIO.
+ * if it has a higher revision. The revision check keeps the earlier backups of a cluster that has
+ * lost its data. If a deletion fails, the function continues, and then returns MS_EIO.
  */
 int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
                         uint64_t *deleted, struct ms_err *err);
 
 /*
  * Removes the temporary files (supervisor/admin/backup_file.h) of backups whose writer was killed.
- * Those of other sources are removed only after a day, because file locks may not reach other
- * machines. Errors are ignored, because the next backup tries again.
+ * Files of other sources are removed only after a day, because the lock of a writer on another
+ * machine may not be visible here. Errors are ignored, because the next backup tries again.
  */
 void backup_series_remove_partial(const char *dir, const char *source);
 

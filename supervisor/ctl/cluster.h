@@ -1,8 +1,8 @@
 /*
  * Runs `status`, `member` and `leader` through the client API instead of the admin socket.
  *
- * The code that serves the admin socket parses the command and formats its output here too. Only
- * its actions are replaced, by calls of the Admin service.
+ * This module reuses the admin socket's code to parse the command and format its output. It
+ * replaces only the actions, which become calls to the Admin service.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLUSTER_H
 #define METASTORE_SUPERVISOR_CTL_CLUSTER_H

@@ -91,7 +91,9 @@ static int merge_print(const struct merge *merge, bool json, struct ms_err *err)
     struct v3_node_event *items = shown.events.items;
     size_t count = 0;
 
-    /* One node's own order is right even if its clock was set back. */
+    /*
+     * Do not sort the events of a single node. Their order is right even if its clock was set back.
+     */
     if (merge->source_count > 1) {
         qsort(items, shown.events.count, sizeof(*items), compare_events);
     }
@@ -230,7 +232,7 @@ static int make_line(const struct arguments *arguments, char line[static ADMIN_L
             return ms_err_set(err, MS_EUSAGE, 0, "the value of %s is too long", flag);
         }
         used += (size_t)snprintf(line + used, ADMIN_LINE_BYTES_MAX - used, " %s %s", flag, value);
-        /* A space separates words in this protocol, and T is its equivalent after a date. */
+        /* A space separates words in this protocol, so write T between a date and a time. */
         space = strchr(line + used - strlen(value), ' ');
         if (space != NULL) {
             *space = 'T';

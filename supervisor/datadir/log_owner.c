@@ -62,7 +62,10 @@ static bool is_owner(const char *record, const struct directory_id *self, const 
     if (!self->has_birth_time) {
         return false;
     }
-    /* A snapshot of a file system keeps both values, but is on another device than the original. */
+    /*
+     * A file system snapshot keeps the inode number and the creation time, but is on a different
+     * device from the original.
+     */
     return !identify(path, &other) || strcmp(other.line, self->line) != 0 ||
            other.device == self->device;
 }

@@ -1,6 +1,6 @@
 /*
- * Ties a Raft log in --wal-dir to one data directory, so that a copy of that directory, which has
- * the same data id and the same link, cannot use the log.
+ * Ties a Raft log in --wal-dir to one data directory, so that a copy of that directory cannot use
+ * the log. A copy has the same data id and the same symbolic link to the log.
  *
  * The log directory metastore-DATA_ID has an owner file next to it, metastore-DATA_ID.owner. The
  * first line holds the inode number and the creation time of the data directory. A copy has other

@@ -1,5 +1,6 @@
 /*
- * The file `members` in the data directory of a node that found its id (--initial-cluster).
+ * The file `members` in the data directory of a node that was started with --initial-cluster
+ * instead of --id.
  *
  * The file records what the node knew about the cluster at its first start, and replaces
  * --initial-cluster, --join and --cluster-token at later starts. raftd needs these facts until the

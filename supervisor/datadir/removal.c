@@ -84,7 +84,8 @@ int removal_clear(const struct ms_config *config, struct ms_err *err)
 
 /*
  * Returns true if storaged may have created the current entry. The only subdirectories that it
- * creates hold states (storaged/engine/state_epochs.h). Others, such as lost+found, are not ours.
+ * creates hold states (storaged/engine/state_epochs.h). Other subdirectories, such as lost+found,
+ * are not the node's data.
  */
 static bool is_data(const struct ms_dir *dir)
 {
@@ -116,7 +117,7 @@ static int empty_directory(const char *path, struct ms_err *err)
     char entry[ENTRY_BYTES + NAME_MAX + 1];
     int rc = MS_OK;
 
-    /* The old data would reappear in the new member once the disk is mounted. */
+    /* The disk may be unmounted. Its old data would reappear in the new member after a mount. */
     if (dir.error == ENOENT) {
         return ms_err_set(
             err, MS_EIO, 0,
@@ -130,8 +131,10 @@ static int empty_directory(const char *path, struct ms_err *err)
     return rc == MS_OK ? datadir_sync(path, err) : rc;
 }
 
-/* Returns true if the directory `path` is below `root`, which is a real path, or if that is
- * unknown. */
+/*
+ * Returns true if the directory `path` is below `root`, or if `path` cannot be resolved. `root`
+ * must be a real path.
+ */
 static bool is_below(const char *path, const char *root)
 {
     char real[PATH_MAX];
@@ -211,7 +214,7 @@ int removal_discard(struct datadir *datadir, const struct ms_config *config, str
                           config->node_dir);
     }
     rc = datadir_sync(config->node_dir, err);
-    /* The identity goes first, so that the old member can never run with a part of its data. */
+    /* Reset the identity first, so that the old member can never run with only part of its data. */
     if (rc == MS_OK) {
         rc = datadir_reset_identity(datadir, config, err);
     }

@@ -238,7 +238,7 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    rc = directories_create(config->node_dir, err); /* Only then does it have a real path. */
+    rc = directories_create(config->node_dir, err); /* realpath() needs it to exist. */
     while (rc == MS_OK && ms_dir_next(&dir)) {
         rc = check_entry(config, dir.name, err);
     }

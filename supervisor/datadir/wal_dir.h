@@ -13,7 +13,7 @@
 #include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
-/* etcd names a file of its log SEQUENCE-INDEX.wal, and metastore SEQUENCE.wal. */
+/* etcd names a file of its log SEQUENCE-INDEX.wal, whereas metastore uses SEQUENCE.wal. */
 #define WAL_DIR_ETCD_PATTERN "*-*.wal"
 
 /*

@@ -112,7 +112,7 @@ static void print_restore_command(const struct ms_config *config, const char *di
     } else {
         print_word(out, "SNAPSHOT");
     }
-    /* If etcd's log is only in the usual place, --wal-dir was added for metastore. */
+    /* If etcd's log is only in member/wal, etcd did not use --wal-dir, so omit --etcd-wal-dir. */
     if (config->wal_dir[0] != '\0' && (has_match(config->wal_dir, ".", WAL_DIR_ETCD_PATTERN) ||
                                        !has_match(dir, "member/wal", WAL_DIR_ETCD_PATTERN))) {
         print_option(out, "etcd-wal-dir", config->wal_dir);

@@ -85,7 +85,7 @@ static void limit(const struct translator *t, struct etcd_setting *setting, cons
     }
 }
 
-/* Drops a flag that has no effect together with the other flags. */
+/* Drops a flag that the other flags make ineffective. */
 static void ignore(const struct translator *t, const char *name)
 {
     struct etcd_setting *setting = get(t, name);
@@ -347,7 +347,7 @@ static int derive_peer_tls(const struct translator *t)
     return MS_OK;
 }
 
-/* Go also knows the ChaCha20 suites by names that lack the suffix of their standard names. */
+/* Go also accepts the names of the ChaCha20 suites without _SHA256. Adds that suffix. */
 static int derive_cipher_suites(const struct translator *t)
 {
     static const char short_end[] = "_POLY1305";

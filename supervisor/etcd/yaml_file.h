@@ -11,8 +11,8 @@
 
 /*
  * Stores the flags that the file at `path` sets. Unknown keys are listed in settings->unknown.
- * Returns MS_EIO if the file cannot be read, MS_ENOMEM, or MS_EUSAGE if its content is invalid. The
- * error message then includes the line number.
+ * Returns MS_EIO if the file cannot be read, and MS_ENOMEM if memory runs out. Returns MS_EUSAGE if
+ * the content is invalid, with the line number in the error message.
  */
 int etcd_yaml_read(struct etcd_settings *settings, const char *path, struct ms_err *err);
 

@@ -2,9 +2,10 @@
  * The contents of the event history: decides which slot of the event page receives each event.
  * This module performs no I/O and reads no clock.
  *
- * Two rules keep a flood of one kind from displacing the other kinds. Similar events that exceed
- * their kind's burst are merged into one. When all slots are in use, a new event replaces the
- * oldest event of the kind that uses the most slots for its weight (MS_EVENT_KINDS).
+ * Two rules keep a flood of one kind from displacing the other kinds. Each kind has a burst, which
+ * is a limit on similar events per minute. Events beyond that limit are merged into the newest
+ * similar event. When all slots are in use, a new event replaces the oldest event of the kind that
+ * uses the most slots relative to its weight (MS_EVENT_KINDS).
  */
 #ifndef METASTORE_SUPERVISOR_EVENTS_HISTORY_H
 #define METASTORE_SUPERVISOR_EVENTS_HISTORY_H

@@ -56,7 +56,8 @@ int verifier_start(struct verifier *verifier, struct ms_err *err)
 
 /*
  * Waits until the pipe has space or the helper sends a message, and receives that message. The
- * helper blocks unless its progress messages are read. Sets *is_done if the message is its last.
+ * helper blocks unless its progress messages are read. Sets *is_done if the message is the helper's
+ * last one.
  */
 static int wait_for_helper(struct verifier *verifier, bool *is_done, struct ms_err *err)
 {

@@ -11,7 +11,7 @@
 #include "common/tls/cluster_key.h"
 #include "supervisor/ctl/admin/offline.h"
 
-/* Follows a long operation on a backup. */
+/* Receives the progress of a long operation on a backup, and can cancel the operation. */
 struct backup_monitor {
     /* Is called whenever the operation has advanced. total_bytes is 0 if it is unknown. */
     void (*progress)(void *ctx, const char *what, uint64_t done_bytes, uint64_t total_bytes);
@@ -44,15 +44,17 @@ int verifier_start(struct verifier *verifier, struct ms_err *err);
 int verifier_write(struct verifier *verifier, const uint8_t *data, size_t len_bytes,
                    struct ms_err *err);
 
-/* Ends the data and waits for the result. Returns MS_ECORRUPT unless it is a complete backup. */
+/*
+ * Ends the data and waits for the result. Returns MS_ECORRUPT unless the data is a complete backup.
+ */
 int verifier_finish(struct verifier *verifier, struct ms_err *err);
 
 /* Stops the helper, if it was started. */
 void verifier_stop(struct verifier *verifier);
 
 /*
- * Does all of the above for the regular file `fd`, which is decrypted if there are any keys. Also
- * returns the errors of backup_decode().
+ * Starts the helper, verifies the regular file `fd`, and stops the helper. The file is decrypted if
+ * there are any keys. Also returns the errors of backup_decode().
  */
 int verifier_check_file(struct verifier *verifier, int fd, const struct ms_cluster_keys *keys,
                         struct ms_err *err);

@@ -212,7 +212,10 @@ static int from_endpoint(void *ctx, struct backup_job *job, struct ms_err *err)
                                         : cause.text);
 }
 
-/* Tries as often as there are endpoints. Standard output cannot start again, but a file can. */
+/*
+ * Makes at most one attempt per endpoint. Does not retry once data has been written to standard
+ * output, because that data cannot be taken back.
+ */
 static int download(struct command *command, struct client *client, struct ms_err *err)
 {
     for (size_t attempt = 1;; attempt++) {
@@ -220,7 +223,7 @@ static int download(struct command *command, struct client *client, struct ms_er
         const int rc =
             backup_job_run(&command->options, from_endpoint, &remote, &command->result, err);
 
-        /* A corrupt snapshot is a fault of one member. */
+        /* If the snapshot is corrupt, another member may still have a valid one. */
         if (!(remote.can_retry || rc == MS_ECORRUPT) || command->result.has_output ||
             attempt == client->endpoint_count) {
             return rc;
@@ -238,7 +241,7 @@ int ctl_backup_remote(struct command_context *ctx, struct ms_err *err)
 
     if (rc == MS_OK) {
         ctx->client.interrupt_fd = command.options.monitor.cancel_fd;
-        /* A login may need a quorum. */
+        /* With --local, send the password instead of logging in, which may need a quorum. */
         ctx->client.sends_password = arguments_has(ctx->arguments, OPTION_LOCAL);
         rc = download(&command, &ctx->client, err);
         ctx->client.interrupt_fd = -1;

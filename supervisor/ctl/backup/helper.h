@@ -1,8 +1,8 @@
 /*
  * The backup helper, a short-lived process that takes one scheduled backup for the supervisor.
  *
- * The helper makes every access to the backup directory, so a file system that hangs cannot block
- * the node. It gets the snapshot from the admin socket, as metastorectl does.
+ * Only the helper accesses the backup directory, so a file system that hangs cannot block the node.
+ * It gets the snapshot from the admin socket, as metastorectl does.
  *
  * The supervisor sends one request on the SOCK_SEQPACKET socket MS_FD_CONTROL. The helper sends a
  * report about once a second while it makes progress, and a last one before it exits. The helper

@@ -182,7 +182,10 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
     return backup_file_open_in(&job->file, options->dir, stem, job->label, err);
 }
 
-/* Runs before the source does, so that an unusable destination costs the node no snapshot. */
+/*
+ * Runs before the snapshot is requested, so that the node does not take a snapshot for a
+ * destination that is unusable.
+ */
 static int open_destination(struct backup_job *job, struct ms_err *err)
 {
     const char *path = job->options->file;

@@ -3,8 +3,8 @@
  *
  * A backup file is written without a name, synced, read back from the disk and verified. Only then
  * does it get its name, and only then are old backups deleted. Standard output cannot be read back,
- * so the data is verified on its way there, and its end is held back until that has succeeded.
- * Memory use does not depend on the size of the backup.
+ * so the data is verified as it is written. The last bytes are held back until the verification has
+ * succeeded. Memory use does not depend on the size of the backup.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
 #define METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
@@ -48,8 +48,8 @@ struct backup_job;
 typedef int backup_source_fn(void *ctx, struct backup_job *job, struct ms_err *err);
 
 /*
- * Writes the snapshot that `source` supplies. *result is set even after an error. Blocks, and may
- * hang with the file system. Returns MS_EAGAIN if the monitor cancels the job.
+ * Writes the snapshot that `source` supplies. *result is set even after an error. Blocks, and hangs
+ * if the file system hangs. Returns MS_EAGAIN if the monitor cancels the job.
  */
 int backup_job_run(const struct backup_options *options, backup_source_fn *source, void *ctx,
                    struct backup_result *result, struct ms_err *err);

@@ -215,7 +215,7 @@ static int connect_to(struct connection *connection, const struct addrinfo *to,
     return error != 0 ? ms_err_set(err, MS_EUNAVAILABLE, error, "cannot connect") : rc;
 }
 
-/* Tries the addresses in order. Each but the last may use half of the remaining time. */
+/* Tries the addresses in order. Each attempt except the last may use half of the remaining time. */
 static int connect_to_any(struct connection *connection, const struct addrinfo *to,
                           const struct connection_wait *wait, struct ms_err *err)
 {

@@ -377,7 +377,10 @@ int grpc_connect(struct grpc_channel *channel, const char *url, const struct con
         return rc;
     }
     rc = create_session(channel) ? MS_OK : ms_err_set(&why, MS_ENOMEM, 0, "out of memory");
-    /* With TLS 1.3, a server rejects the client's certificate only after the handshake. */
+    /*
+     * Wait for the server's SETTINGS frame, because with TLS 1.3 a server rejects the client's
+     * certificate only after the handshake.
+     */
     while (rc == MS_OK && !channel->has_settings) {
         rc = advance(channel, wait, &why);
     }

@@ -14,7 +14,7 @@
 /* Maximum time for applying changes between two pages, so that a walk ends under any load. */
 #define DRAIN_MS 2000
 
-/* Maximum number of attempts to read one page before the source compacts its revision. */
+/* Maximum number of attempts to read a page whose revision the source keeps compacting. */
 #define PAGE_ATTEMPTS_MAX 20
 
 /*
@@ -42,7 +42,10 @@ void copier_fini(struct copier *copier)
 
 bool copier_can_recover(int status)
 {
-    /* MS_ENOENT is a lease that the target has lost. MS_ERANGE is a huge batch of changes. */
+    /*
+     * MS_ENOENT means that the target has lost a lease. MS_ERANGE means that a batch of changes was
+     * too large.
+     */
     return status == MS_ETIMEDOUT || status == MS_ECOMPACTED || status == MS_ENOENT ||
            status == MS_ERANGE;
 }
@@ -93,7 +96,10 @@ static int flush(struct copier *copier, struct ms_err *err)
     return rc == MS_OK ? copy_sink_flush(&copier->sink, err) : rc;
 }
 
-/* Adds changes with distinct keys to the pending write. They stay together if they fit in one. */
+/*
+ * Adds changes with distinct keys to the pending write. The changes stay together if they fit in
+ * one write.
+ */
 static int add_changes(struct copier *copier, const struct record *changes, size_t count,
                        struct ms_err *err)
 {
@@ -173,7 +179,10 @@ static uint64_t quiet_ms(const struct copier *copier)
 static int check_equal(struct copier *copier, struct ms_err *err)
 {
     struct client *client = copier->source.client;
-    /* etcd loads every value to find the newer keys. Without a prefix, the watch will get them. */
+    /*
+     * A search for newer keys makes etcd load every value. Without a prefix, the watch will deliver
+     * every revision, so search only if the watch has been quiet for a long time.
+     */
     const bool may_search =
         copier->source.prefix.len_bytes > 0 || quiet_ms(copier) > client->options.timeout_ms / 2;
     struct page source = {0};
@@ -197,7 +206,10 @@ static int check_equal(struct copier *copier, struct ms_err *err)
         copier->revision = source.revision;
         copy_sink_stay_above(&copier->sink, source.revision);
     } else if (rc == MS_OK && source.revision == copier->revision) {
-        /* A lease that has expired in the target is the other explanation, and can be repaired. */
+        /*
+         * Either another client writes to the target, or a lease has expired there. Renewing the
+         * leases detects the second case, which can be repaired.
+         */
         copier->leases.renew_at = ms_clock_now();
         rc = copy_leases_hold(&copier->leases, err);
         rc = rc != MS_OK ? rc

@@ -2,10 +2,10 @@
  * Makes the keys and leases of a sink equal to those of a running source, and keeps them equal.
  * The functions return the same errors as client_call().
  *
- * The copier watches the source from the start, and applies the changes between the pages of a
- * walk over all keys. It reads each page at the revision up to which it has applied changes. The
- * walked keys are therefore always equal to the source's keys at that revision, and a walk needs no
- * old revision, however long it takes.
+ * The copier walks over all keys, one page at a time. It also watches the source from the start,
+ * and applies the watched changes between pages. It reads each page at the revision up to which it
+ * has applied changes. The walked keys are therefore always equal to the source's keys at that
+ * revision, and a walk needs no old revision, however long it takes.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_COPIER_H
 #define METASTORE_SUPERVISOR_CTL_COPY_COPIER_H

@@ -26,7 +26,7 @@ struct lease {
     struct ms_id_node node;
     uint64_t ttl_s;
     uint64_t seen_round; /* The last round in which the source had the lease. */
-    /* A revision of the source by which the lease had ended, or 0 if it is not known to have. */
+    /* A revision of the source by which the lease had ended, or 0 if the lease may still exist. */
     uint64_t ended_by;
 };
 
@@ -117,7 +117,8 @@ static int remember(struct copy_leases *leases, const struct v3_import_lease *gr
 
 /*
  * Copies up to MS_IMPORT_ITEMS_MAX leases with distinct ids. A lease that has already ended in the
- * source is copied only if keys need it, until their deletion arrives.
+ * source is copied only if have_keys is true, because its keys need it until their deletion is
+ * copied.
  */
 static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, bool have_keys,
                  struct ms_err *err)
@@ -288,7 +289,10 @@ static int ask_for_each(struct copy_leases *leases, struct ms_err *err)
     return rc;
 }
 
-/* Notes the listed leases that have been copied. Moves the others to the front and counts them. */
+/*
+ * Marks the leases in `ids` that are already copied as seen in this round. Moves the ids that must
+ * still be copied to the front, and returns their number.
+ */
 static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t count)
 {
     size_t new_count = 0;
@@ -344,7 +348,7 @@ int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, 
         }
     }
     free(ids);
-    /* The keys of the missing leases have been deleted by the revision that is read next. */
+    /* Read the source's revision. By that revision, the keys of the missing leases are deleted. */
     if (rc == MS_OK) {
         rc = copy_source_probe(leases->source, &now, err);
     }

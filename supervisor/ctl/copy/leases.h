@@ -2,9 +2,9 @@
  * Copies leases with their ids and TTLs, so that their holders can go on renewing them in the
  * target. The functions return the same errors as client_call().
  *
- * Until they move, the holders renew their leases only in the source. Meanwhile this module holds
- * the copies: it gives each at least a minute to live, whatever its TTL, and renews all of them in
- * a few large requests. Short leases thus cost no more than long ones.
+ * Until the holders move to the target, they renew their leases only in the source. Meanwhile this
+ * module "holds" the copied leases: it gives each at least a minute to live, whatever its TTL, and
+ * renews all of them in a few large requests. Short leases thus cost no more than long ones.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H

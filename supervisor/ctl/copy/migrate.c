@@ -67,7 +67,7 @@ static void warn(void *ctx, const char *text)
     (void)fprintf(stderr, "warning: %s\n", text);
 }
 
-/* Both clients call this while they wait, so the progress line also shows that nothing moves. */
+/* Both clients call this while they wait, so the progress line is updated even during a stall. */
 static void show_progress(void *ctx)
 {
     const struct migration *migration = ctx;
@@ -115,8 +115,9 @@ static int report_difference(void *ctx, const struct record *change, struct ms_e
 
 /*
  * The source and the target must be different clusters. Otherwise each copied change would appear
- * as a new change in the source and be copied again forever. Equal cluster ids do not prove that,
- * because an id is derived from the peer URLs. A new lease of the target tells the clusters apart.
+ * as a new change in the source and be copied again forever. Two different clusters can have the
+ * same id, because the id is derived from the peer URLs. If the ids are equal, this function grants
+ * a lease in the target and checks that the source does not have it.
  */
 static int check_distinct(struct migration *migration, struct ms_err *err)
 {
@@ -166,7 +167,7 @@ static int check_target(struct migration *migration, struct ms_err *err)
 
 /* ---- the phases ---- */
 
-/* Users and roles belong to the whole store, so they are not copied with a part of its keys. */
+/* Users and roles belong to the whole store, so they are not copied with --from-prefix. */
 static int sync_users(struct migration *migration, struct ms_err *err)
 {
     return migration->copier.source.prefix.len_bytes == 0 ? copy_users_sync(&migration->users, err)
@@ -269,7 +270,7 @@ static int run(struct migration *migration, struct ms_err *err)
     if (rc == MS_OK) {
         rc = copy_follow_and_finish(migration, err);
     }
-    /* This comes last, because the import may have no credentials for the target. */
+    /* Enable authentication last, because the import may have no credentials for the target. */
     if (rc == MS_OK) {
         rc = copy_users_enable(&migration->users, err);
     }

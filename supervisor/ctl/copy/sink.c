@@ -7,8 +7,8 @@
 #include "common/kv/import.h"
 
 /*
- * The floor is a multiple of this number. It therefore changes rarely, and an import that is
- * resumed chooses the same floor as before.
+ * The floor, which is the target's minimum revision, is a multiple of this number. The floor
+ * therefore changes rarely, and an import that is resumed chooses the same floor as before.
  */
 #define FLOOR_STEP UINT64_C(1000000000)
 

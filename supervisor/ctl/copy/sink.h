@@ -30,7 +30,10 @@ int copy_sink_raise(struct copy_sink *sink, struct ms_err *err);
 /* Returns true if the changes can share one write with the pending changes. */
 bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
 
-/* Adds a copy of a change to the pending changes. Either it must fit, or none may be pending. */
+/*
+ * Adds a copy of a change to the pending changes. If other changes are pending, copy_sink_fits()
+ * must be true for the new one.
+ */
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*

@@ -419,7 +419,10 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
             "authentication is disabled in the source, but stays enabled in the target, where the user root keeps the root role");
     }
     if (rc != MS_OK) {
-        /* Another pass may follow. If this fails, that pass warns about the forgotten names. */
+        /*
+         * Keep the old names, because another pass may follow. If an update below fails, that pass
+         * warns about the names that were lost.
+         */
         (void)json_object_update(users->user_names, pass.old_users);
         (void)json_object_update(users->role_names, pass.old_roles);
     }
