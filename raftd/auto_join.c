@@ -11,7 +11,9 @@
 #include "raftd/lookup.h"
 #include "raftd/lookup_transport.h"
 
-/* A response counts for this long. The transport repeats a request at least every ten heartbeats.
+/*
+ * A response stays valid for this long. The transport repeats a request at least every ten
+ * heartbeats.
  */
 #define FRESH_HEARTBEATS 30u
 #define FRESH_MS_MIN     2000u
@@ -36,15 +38,16 @@ struct auto_join {
     uint64_t list_hash;
     bool may_join;
     /*
-     * True if the leader has had a member for this node. If that member disappears, the cluster is
-     * being shrunk, and this node is about to be stopped. It must then not add itself.
+     * True if the leader's membership has had a learner for this node. If that learner disappears,
+     * the cluster is being shrunk, and this node is about to be stopped. The node must then not add
+     * itself.
      */
     bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
     struct ms_instant dialed_at; /* When a member last dialed this node, or 0. */
     /*
-     * The loop time before which this node does not bootstrap. The list may be out of date, and the
-     * members that it lacks need this time to dial this node.
+     * The loop time before which this node does not bootstrap. --initial-cluster may be out of
+     * date, and members that it does not list need time to dial this node.
      */
     uint64_t listens_until_ms;
     struct last_response responses[MS_STATUS_MEMBERS_MAX]; /* In the order of the contacts. */
@@ -136,8 +139,9 @@ static void set_reason(struct auto_join *join, const char *reason)
 }
 
 /*
- * Returns true if the removed member must run again. Either the leader still has it, or the other
- * one of two voters has forgotten the removal in a power failure, and needs this node's vote.
+ * Returns true if the removed member must run again. That is the case if the leader's membership
+ * still contains it. It is also the case if the cluster had two voters, and the other voter has
+ * forgotten the removal in a power failure and needs this node's vote.
  */
 static bool is_needed(const struct auto_join *join, const struct auto_response *response)
 {
@@ -153,8 +157,9 @@ static bool is_needed(const struct auto_join *join, const struct auto_response *
 }
 
 /*
- * A removed member's data is obsolete if a leader of the same cluster has applied both its addition
- * and its removal. Everything that the member acknowledged is then stored by the remaining voters.
+ * A removed member's data is obsolete if a leader of the same cluster has applied both the member's
+ * addition and its removal. Everything that the member acknowledged is then stored by the remaining
+ * voters.
  */
 static void check_as_removed(struct auto_join *join, const struct auto_response *response)
 {

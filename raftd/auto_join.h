@@ -9,8 +9,8 @@
  * - The first node in the list bootstraps a cluster of one member, if every listed node has just
  *   responded that it has no data and has the same list. A node that does not respond might hold a
  *   cluster, so no timeout applies. A node that has once seen a cluster prevents the bootstrap.
- * - A removed node, and a node that is not in its own list, must not add itself. It waits until the
- *   leader's membership has a member with its peer URL.
+ * - A node must not add itself if it was removed or is not in its own --initial-cluster. It waits
+ *   until the leader's membership has a member with its peer URL.
  */
 #ifndef METASTORE_RAFTD_AUTO_JOIN_H
 #define METASTORE_RAFTD_AUTO_JOIN_H

@@ -9,9 +9,9 @@
 #include "common/err.h"
 
 /*
- * Asks the leader to make its members match config->members, until they do. bundle_fd is borrowed,
- * and holds the peer credentials if peers use TLS. Returns MS_ETIMEDOUT, with the reason, if the
- * membership does not change for the request timeout.
+ * Repeatedly asks the leader to change the membership, until it matches config->members. bundle_fd
+ * is borrowed, and holds the peer credentials if peers use TLS. Returns MS_ETIMEDOUT, with the
+ * reason, if the membership does not change for the request timeout.
  */
 int auto_resize_run(const struct ms_config *config, int bundle_fd, struct ms_err *err);
 

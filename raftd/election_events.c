@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "common/event.h"
 
-/* An event says how long ago an election happened if this member learned of it this much later. */
+/* If this member learns of an election at least this late, the event states the election's age. */
 #define LATE_MS 2000
 
 static bool was_leader(const struct election_events *events)
@@ -17,7 +17,7 @@ static bool was_leader(const struct election_events *events)
 /* Returns true if the last known leader's announcement explains the end of its leadership. */
 static bool has_announcement(const struct election_events *events)
 {
-    /* A leader that stayed for an election timeout after its announcement has given up on it. */
+    /* An announcement is obsolete if its sender was still leader an election timeout later. */
     return events->announced != LEADER_CAUSE_UNKNOWN &&
            ms_clock_elapsed_ms(events->announced_at, events->heard_at) <=
                events->config->election_timeout_ms;

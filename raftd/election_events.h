@@ -19,7 +19,7 @@ struct election_events {
     const struct ms_conf_state *conf;
     const struct leader_transfer *transfer;
 
-    /* The last known leader, or 0, and its term. Without a leader, the term at startup. */
+    /* The last known leader and its term. If `leader` is 0, `term` is the term at startup. */
     node_id leader;
     raft_term term;
     bool is_new_cluster;

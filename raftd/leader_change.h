@@ -67,7 +67,7 @@ struct leader_change {
     raft_term term;
     enum leader_cause cause;
     node_id previous;   /* the previous leader, or 0 if it is unknown */
-    uint64_t silent_ms; /* how long the previous leader had been silent when it was given up */
+    uint64_t silent_ms; /* how long the previous leader was silent before it counted as lost */
     uint64_t age_ms;    /* time since the election */
 };
 

@@ -2,8 +2,8 @@
  * Finds the id of a joining node, by asking the cluster for the member that has the node's peer
  * URL.
  *
- * The workers need the id from the start, so the supervisor runs this code before them, in the
- * lookup helper. That process has the same sandbox as raftd.
+ * The workers need the id at startup, so the supervisor first runs this code in a separate process,
+ * the lookup helper. The helper has the same sandbox as raftd.
  */
 #ifndef METASTORE_RAFTD_LOOKUP_H
 #define METASTORE_RAFTD_LOOKUP_H

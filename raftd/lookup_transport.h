@@ -31,8 +31,8 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
                           const struct peers_events *events, int bundle_fd, struct ms_err *err);
 
 /*
- * Also dials the members in `conf`, as far as there is space, because the leader might not be in
- * config->members. A new contact's id is its position in `contacts` plus one.
+ * Also dials the members in `conf`, because the leader might not be in config->members. Skips
+ * members that do not fit in `contacts`. A new contact's id is its position in `contacts` plus one.
  */
 void lookup_transport_add(struct lookup_transport *transport, const struct ms_conf_state *conf);
 

@@ -136,7 +136,7 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
     reports->send_at = ms_clock_add_ms(now, interval_ms(reports));
     len_bytes = report_codec_encode(own, bytes);
     for (size_t i = 0; i < reports->count; i++) {
-        /* The next report replaces one that cannot be sent. */
+        /* Ignore a failed send, because the next report supersedes this one. */
         (void)peers_network_send_control(reports->network, reports->members[i].id,
                                          PEERS_CONTROL_HEALTH_REPORT, bytes, len_bytes);
     }
@@ -156,7 +156,7 @@ static bool has_report(const struct member_reports *reports, const struct observ
     return is_recent(reports, member->report_at, now);
 }
 
-/* Returns the highest commit index that this node or a current report knows. */
+/* Returns the highest commit index in this node's report and the peers' current reports. */
 static raft_index known_commit(const struct member_reports *reports, struct ms_instant now)
 {
     raft_index commit = reports->own.commit;

@@ -4,8 +4,9 @@
  * The database size covers the keys, their history and the leases, without the overhead of the
  * storage engine. It therefore falls as soon as the history is compacted.
  *
- * apid rejects the puts that it expects to exceed the quota (apid/store/quota.c). This file catches
- * the others: concurrent puts, and puts through a member with a larger quota.
+ * apid rejects the puts that it expects to exceed the quota (apid/store/quota.c). This file raises
+ * the NOSPACE alarm for the puts that apid misses: concurrent puts, and puts through a member with
+ * a larger quota.
  */
 #include <sys/param.h>
 
@@ -17,7 +18,7 @@
 #include "storaged/apply/live_size.h"
 #include "storaged/node_private.h"
 
-#define EMPTY_BYTES 4096 /* Size of an empty database. Tools take a size of 0 for an error. */
+#define EMPTY_BYTES 4096 /* Size of an empty database. Tools treat a size of 0 as an error. */
 #define LEASE_BYTES 64
 #define RETRY_MS    500 /* Time after which a proposed alarm is considered lost. */
 

@@ -17,7 +17,7 @@ struct slow_log {
     uint64_t threshold_ns; /* UINT64_MAX if slow requests are not reported */
     struct ms_metrics *metrics;
     const struct auth *auth;
-    struct ms_instant refilled_at; /* when the full burst is available again */
+    struct ms_instant refilled_at; /* when SLOW_LOG_BURST lines are allowed again */
     uint64_t suppressed;           /* slow requests since the last line */
 };
 

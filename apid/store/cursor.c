@@ -113,7 +113,9 @@ static void on_page(void *ctx, const struct store_result *result)
     if (result->op != NULL) {
         deliver(cursor, result);
     } else if (result->code == MS_RESULT_FUTURE_REVISION && cursor->request.serializable) {
-        /* A restarted storaged is still replaying the log. A linearizable read waits for that. */
+        /*
+         * storaged is replaying the log after a restart. A linearizable read waits for the replay.
+         */
         start_read(cursor, false);
     } else {
         cursor->done(cursor->ctx, result, NULL);

@@ -40,7 +40,7 @@ struct store_cursor {
     void *ctx;
     const struct audit_origin *origin; /* see struct store_call */
     uint32_t user;
-    uint64_t timeout_ms; /* maximum time for which a page waits until it can be read */
+    uint64_t timeout_ms; /* maximum time that the read of a page waits to start */
     uint64_t revision;   /* revision for the ranges that do not name their own */
     /* The remaining fields are private to the cursor. */
     struct store_hold hold;
@@ -68,8 +68,8 @@ void store_cursor_seek(struct store_cursor *cursor, const struct ms_op *range,
                        const struct ms_outline *outline);
 
 /*
- * Reads the next page, which ends with the key that brings its size to page_bytes. The `done`
- * callback may run before this function returns.
+ * Reads the next page. The page ends at the latest with the key that brings its size to page_bytes.
+ * The `done` callback may run before this function returns.
  */
 void store_cursor_read(struct store_cursor *cursor, size_t page_bytes);
 

@@ -75,7 +75,10 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
     if (cost_bytes == 0 || size_bytes + cost_bytes < store->options.quota_bytes) {
         return false;
     }
-    /* A user who may not write must not be able to raise the alarm. storaged denies the command. */
+    /*
+     * A user who may not write must not be able to raise the alarm. Let the command pass, because
+     * storaged will deny it.
+     */
     if (store->auth.is_enabled &&
         !store_authorize(store, proposal->command.user, &request, &denial)) {
         return false;

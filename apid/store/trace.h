@@ -1,8 +1,9 @@
 /*
  * The time that one client request spends in each stage, for the log of slow requests.
  *
- * A front end owns the trace and passes it with each store call. The store advances it with
- * timestamps that it already has or that storaged reports, so a fast request reads no extra clock.
+ * A front end owns the trace and passes it with each store call. The store advances the trace with
+ * timestamps that it already has or that storaged reports, so tracing a fast request needs no extra
+ * clock reads.
  */
 #ifndef METASTORE_APID_STORE_TRACE_H
 #define METASTORE_APID_STORE_TRACE_H

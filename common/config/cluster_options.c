@@ -111,7 +111,7 @@ void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *
         memcpy(fresh->cluster_token, current->cluster_token, sizeof(fresh->cluster_token));
         memcpy(fresh->initial_cluster, current->initial_cluster, sizeof(fresh->initial_cluster));
     }
-    /* The path may be derived from other options, whose changes are reported on their own. */
+    /* node_dir may be derived from --id and --data-dir, whose changes are reported separately. */
     if (current->id != fresh->id || strcmp(current->data_dir, fresh->data_dir) != 0) {
         memcpy(fresh->node_dir, current->node_dir, sizeof(fresh->node_dir));
     }

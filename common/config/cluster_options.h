@@ -11,12 +11,12 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
-/* Clears the defaults of --id and --cluster, so that it is later known whether they were set. */
+/* Clears the defaults of --id and --cluster, so that later steps can tell if they were set. */
 void ms_cluster_options_unset(struct ms_config *config);
 
 /*
- * Sets finds_id, or else applies the defaults of --id and --cluster. Returns MS_EUSAGE if the
- * options mix the two ways to identify a node.
+ * Sets config->finds_id. If it is false, applies the defaults of --id and --cluster. Returns
+ * MS_EUSAGE if the options mix the two ways to identify a node.
  */
 int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err);
 

@@ -27,7 +27,7 @@ bool ms_listen_url_is_wildcard(const struct ms_peer_url *url);
 void ms_listen_url_with_host(const struct ms_peer_url *url, const char *host,
                              char dst[static MS_PEER_URL_BYTES]);
 
-/* Writes --listen-client-urls to dst, or else the URL for which --listen and --port stand. */
+/* Writes --listen-client-urls to dst. If it is unset, builds a URL from --listen and --port. */
 void ms_listen_urls_for_clients(const struct ms_config *config,
                                 char dst[static MS_CONFIG_LIST_BYTES]);
 
@@ -38,8 +38,8 @@ void ms_listen_urls_for_clients(const struct ms_config *config,
 bool ms_listen_urls_have_unix_peer(const struct ms_config *config);
 
 /*
- * Checks the three options, and that the node has the credentials that their schemes need. Returns
- * MS_EUSAGE if not.
+ * Validates the three options. Returns MS_EUSAGE if one is invalid, or has a TLS URL for which the
+ * node has no credentials.
  */
 int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err);
 

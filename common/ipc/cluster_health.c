@@ -96,7 +96,7 @@ struct tally {
     uint32_t cannot_store; /* reachable voters with a problem in CANNOT_STORE */
 };
 
-/* Returns a member's own problems. A leader that is missing everywhere is not one of them. */
+/* Returns a member's own problems. Omits MS_PROBLEM_NO_LEADER if no member has a leader. */
 static uint32_t problems_of(const struct ms_member_health *member, const struct tally *tally)
 {
     const uint32_t ignored = tally->has_leader ? 0 : MS_PROBLEM_NO_LEADER;
@@ -204,7 +204,7 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
 
     count_members(raft, &tally, out);
     if (!is_listed(raft)) {
-        /* Such a node knows only a past membership, and the members do not report to it. */
+        /* A non-member knows only a past membership, and the members do not report to it. */
         add_reason(out, MS_CLUSTER_UNKNOWN, "this node %s the cluster",
                    raft->removed != 0 ? "was removed from" : "has not finished joining");
         return;

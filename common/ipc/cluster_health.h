@@ -54,7 +54,7 @@ enum ms_cluster_state {
 
 struct ms_cluster_health {
     enum ms_cluster_state state;
-    /* False if raftd is not updating the status page, so that its health data must not be used. */
+    /* False if raftd is not updating the status page. The page's health data is then invalid. */
     bool is_current;
     uint32_t voters;
     uint32_t voters_healthy;      /* voters that are reachable and report no problem */

@@ -52,7 +52,7 @@ struct ms_import_lease {
     uint64_t id;
     uint64_t ttl_s;
     /*
-     * If this is longer than the TTL, the lease lives for this long. The next ordinary renewal
+     * If hold_s exceeds ttl_s, the lease lives for hold_s seconds. The next ordinary renewal
      * restores the TTL.
      */
     uint32_t hold_s;

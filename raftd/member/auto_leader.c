@@ -146,7 +146,10 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
                 old->id);
         return false;
     }
-    /* A removal that cannot be committed would take effect once the old data directory is back. */
+    /*
+     * Without a quorum, the removal would stay uncommitted. It would then take effect when the
+     * member returns with its old data directory.
+     */
     if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
         !has_quorum(step)) {
         explain(step, "the leader is checking which members are reachable");
@@ -240,7 +243,7 @@ static struct comparison compare(const struct step *step)
     return found;
 }
 
-/* Removes a voter, but only if the listed nodes can carry on without all the others. */
+/* Removes an unlisted voter, but only if the listed nodes have a quorum by themselves. */
 static void shrink(const struct step *step, const struct comparison *found)
 {
     const struct member_service_options *options = step->leader->options;

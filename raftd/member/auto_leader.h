@@ -6,11 +6,12 @@
  * apply to an operator's requests (rules.h).
  *
  * AUTO_JOIN removes the member that has the sender's peer URL, if there is one, and adds the sender
- * as a learner that is promoted automatically. The learner's entry contains its data id, so no
- * other data directory can ever act as that member.
+ * as a learner that is promoted automatically. The learner's entry contains the id of the sender's
+ * data directory (the data id), so no other data directory can ever act as that member.
  *
  * AUTO_RESIZE removes the members that are not listed. For each listed node that is not a member,
- * it adds a reserved member: a learner without a data id. Joining gives that member to the node.
+ * it adds a reserved member: a learner without a data id. When the node joins, the reserved member
+ * gets the node's data id.
  */
 #ifndef METASTORE_RAFTD_MEMBER_AUTO_LEADER_H
 #define METASTORE_RAFTD_MEMBER_AUTO_LEADER_H

@@ -37,7 +37,7 @@ enum auto_operation {
 };
 
 enum auto_state {
-    /* The responder is not the request's target. The address of a host name has changed. */
+    /* The responder is not the request's target, whose host name now leads to another node. */
     AUTO_OTHER_NODE = 1,
     AUTO_EMPTY = 2, /* The responder has no data, and has seen no sign of a cluster. */
     /* A cluster exists or existed, but the responder is not a running member of it. */

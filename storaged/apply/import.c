@@ -45,8 +45,8 @@ void apply_import_estimate(struct apply_step *step, struct engine_batch_size *ba
     if (step->outcome.code == MS_RESULT_OK) {
         step->outcome.code = check_leases(step->apply->lease_table, import);
         /*
-         * A key can leave one lease, end that lease, and be attached to another. The attachment is
-         * a second copy of the key.
+         * Besides writing a key, the import may detach it from its old lease, end that lease, and
+         * attach the key to another lease. The attachment record holds a second copy of the key.
          */
         *batch_size = (struct engine_batch_size){
             .operations = 4 * (size_t)import.key_count + import.lease_count,

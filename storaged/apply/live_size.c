@@ -1,5 +1,6 @@
 /*
- * Tracks the size of the current versions of all keys. Its record holds 8 little-endian bytes.
+ * Tracks the size of the current versions of all keys. The size is stored as an 8-byte
+ * little-endian number.
  */
 #include "storaged/apply/live_size.h"
 

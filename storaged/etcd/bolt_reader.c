@@ -118,8 +118,8 @@ int bolt_reader_init(struct bolt_reader *reader, int fd, uint64_t size_bytes, st
     uint64_t txids[BOLT_META_PAGES] = {0};
     const struct bolt_reader *newest;
     /*
-     * Both meta pages must be valid. bbolt itself would use the remaining one, but if that is the
-     * older one, the last transaction would be lost without notice.
+     * Both meta pages must be valid. bbolt itself accepts a file with only one valid meta page. If
+     * that page is the older one, the last transaction is silently lost.
      */
     int rc = read_meta(fd, 0, &metas[0], &txids[0], err);
 

@@ -19,8 +19,9 @@
 #define FREELIST_PAGE BOLT_META_PAGES
 
 /*
- * The size up to which a leaf is filled. Each leaf is padded to a whole number of pages, so leaves
- * of a single page could be half empty. bbolt splits a large leaf when it first modifies that leaf.
+ * The size up to which a leaf is filled. Each leaf is padded to a whole number of pages, so
+ * single-page leaves could waste half of their space. bbolt splits a large leaf when it first
+ * modifies that leaf.
  */
 #define LEAF_BYTES (16 * BOLT_PAGE_BYTES)
 

@@ -189,7 +189,7 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
 /*
  * Completes the bucket `key`. etcd's tools take the store's revision from the last entry of this
  * bucket. After a revision bump or a compacted delete, no change has that revision. A tombstone for
- * the empty key then stands in for it. No client can read or watch the empty key.
+ * the empty key is then written at that revision. No client can read or watch the empty key.
  */
 static int end_keys(struct exporter *exporter, struct ms_err *err)
 {

@@ -34,8 +34,8 @@ bool export_stream_is_busy(const struct export_stream *stream);
 
 /*
  * Starts converting the snapshot file `fd`, and discards unread output of the previous conversion.
- * Takes ownership of fd, whose file position nothing else may use. The stream must not be busy.
- * Unless to_etcd is true, the result is the file itself.
+ * Takes ownership of fd, whose file position nothing else may use. The stream must not be busy. If
+ * to_etcd is false, the file is passed through unchanged.
  */
 void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd);
 

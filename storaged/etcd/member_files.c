@@ -15,7 +15,9 @@
 
 #define DATABASE_SUFFIX "/snap/db"
 
-/* In a v2 snapshot, the JSON of every key contains this text. In a value, its quotes are escaped.
+/*
+ * In a v2 snapshot, the JSON of every key contains this text. A value cannot match, because the
+ * quotes in a value are escaped.
  */
 #define V2_KEY_TEXT "\"Path\":\"/1/"
 
@@ -102,7 +104,7 @@ static int search_file(const char *path, bool *has_keys, struct ms_err *err)
     ssize_t got = fd < 0 ? -1 : CHUNK_BYTES;
     int rc = MS_OK;
 
-    /* The chunks overlap, so that the text is also found where one chunk ends. */
+    /* The chunks overlap, so that a match across a chunk boundary is also found. */
     for (off_t at = 0; got == CHUNK_BYTES && !*has_keys; at += CHUNK_BYTES - sizeof(V2_KEY_TEXT)) {
         got = ms_file_read_at(fd, chunk, sizeof(chunk), at);
         *has_keys = got > 0 && memmem(chunk, (size_t)got, V2_KEY_TEXT, strlen(V2_KEY_TEXT)) != NULL;

@@ -21,8 +21,8 @@ struct etcd_member_files {
 };
 
 /*
- * Finds the files that belong to `path`, which is a file, a data directory or one of its
- * directories member and member/snap. Returns false if `path` is any other directory.
+ * Finds the files that belong to `path`, which is a file, a data directory, or the subdirectory
+ * `member` or `member/snap` of a data directory. Returns false if `path` is any other directory.
  */
 bool etcd_member_files_find(const char *path, struct etcd_member_files *out);
 

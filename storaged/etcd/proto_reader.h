@@ -36,8 +36,8 @@ static inline bool etcd_bytes_equal(struct etcd_bytes bytes, const char *text)
 bool proto_reader_next(struct etcd_bytes *message, struct proto_field *out);
 
 /*
- * Stores each field whose number is less than `count` in fields[number]. A missing field is 0 or
- * empty, and also has the number 0. Returns false if the message is malformed.
+ * Stores each field whose number is less than `count` in fields[number]. For a missing field,
+ * `number` and `integer` are 0, and `bytes` is empty. Returns false if the message is malformed.
  */
 bool proto_reader_fields(struct etcd_bytes message, struct proto_field *fields, size_t count);
 

@@ -308,7 +308,7 @@ static void set_current_key(struct etcd_keys *keys, struct etcd_bytes key)
     keys->key_bytes = key.len_bytes;
 }
 
-/* Counts a version of the current key that became history through the change `by`. */
+/* Adds a version of the current key to the history size, at the change `by` that ended it. */
 static void add_history(struct etcd_keys *keys, const struct version *version,
                         const struct version *by)
 {

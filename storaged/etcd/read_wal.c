@@ -212,8 +212,8 @@ static raft_index find_missing(const struct wal_scan *scan)
         return scan->database->consistent_index + 1;
     }
     /*
-     * Even after a graceful shutdown, the index in a database of etcd 3.4 can be behind. Such a
-     * shutdown applies and commits all committed entries, however.
+     * In etcd 3.4, the consistent index can be behind even after a graceful shutdown. However, such
+     * a shutdown applies all committed entries and writes them to the database.
      */
     if (!scan->database->records_every_index && scan->was_closed &&
         scan->last_possible <= scan->commit) {
@@ -293,7 +293,7 @@ struct wal_file {
     uint64_t offset; /* start of the next frame */
 };
 
-/* As in etcd, a write is torn if its part of any sector is all zeros. */
+/* As in etcd, a write counts as torn if, in any sector, all of the write's bytes are zero. */
 static bool is_torn(struct etcd_bytes data, uint64_t offset)
 {
     static const uint8_t zeros[SECTOR_BYTES];
@@ -376,7 +376,10 @@ static int read_file(struct wal_scan *scan, struct wal_file *file, struct ms_err
         rc = read_frame(scan, file, &is_end, err);
     }
     ms_file_close(file->fd);
-    /* etcd gives a file its name only after the first records are durable. */
+    /*
+     * A file without records is corrupt, because etcd gives a file its final name only after the
+     * first records are durable.
+     */
     return rc == MS_OK && file->offset == 0 ? corrupt_frame(file, err) : rc;
 }
 

@@ -127,7 +127,7 @@ static int open_database(struct reader *reader, struct ms_err *err)
     if (reader->fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open the file");
     }
-    /* A running etcd holds an exclusive lock. This lock also keeps etcd from starting meanwhile. */
+    /* A running etcd holds an exclusive lock. The shared lock also keeps etcd from starting. */
     if (flock(reader->fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the file is locked, because etcd is still running; stop etcd first, or "
@@ -271,7 +271,7 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
     return MS_OK;
 }
 
-/* Checks that the WAL that the user has named was written by a member that the database lists. */
+/* Checks that the WAL in --etcd-wal-dir was written by a member that the database lists. */
 static int check_wal_owner(const struct reader *reader, uint64_t member_id, struct ms_err *err)
 {
     bool is_found;

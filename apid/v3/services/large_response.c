@@ -22,10 +22,10 @@
  */
 #define RESULT_BYTES_MAX ((size_t)8 << 20)
 
-/* A result up to this size is never sent in pages, because that would need more memory. */
+/* A result up to this size is never sent in pages, because paging would need more memory. */
 #define RESULT_BYTES_MIN ((size_t)4 << 10)
 
-/* A response is at most this many times larger than its result, which happens with tiny keys. */
+/* A response is at most this many times larger than its result. Tiny keys are the worst case. */
 #define PROTO_GROWTH 2
 #define JSON_GROWTH  5
 

@@ -1,9 +1,9 @@
 /*
  * Sends a Range or Txn response that is too large to build in memory.
  *
- * The client receives one ordinary message. apid first reads the outline of the result, and builds
- * the skeleton of the message from it (skeleton.h). It then sends the skeleton, and fills in the
- * keys one page at a time (pager.h).
+ * The client receives one ordinary message. apid first reads the outline of the result
+ * (common/kv/outline.h), and builds the skeleton of the message from that outline (skeleton.h). It
+ * then sends the skeleton, and fills in the keys one page at a time (pager.h).
  */
 #ifndef METASTORE_APID_V3_SERVICES_LARGE_RESPONSE_H
 #define METASTORE_APID_V3_SERVICES_LARGE_RESPONSE_H
@@ -17,9 +17,9 @@
 void large_response_prepare(struct rpc *rpc);
 
 /*
- * Returns false if the caller should build the response from `result`. Otherwise the result is too
- * large, or memory is short. This function then takes over the call, and returns true. It executes
- * the read again and sends the result in pages.
+ * Returns false if the caller should build the response from `result`. If the result is too large
+ * or memory is short, takes over the call and returns true. A read is then executed again, and its
+ * result is sent in pages.
  */
 bool large_response_begin(struct rpc *rpc, const struct store_result *result);
 

@@ -1,5 +1,6 @@
 /*
- * Builds skeletons. The codec encodes all fields, except for the lists that lead to the keys.
+ * Builds skeletons. The codec encodes all fields except the lists `responses` and `kvs`, which
+ * contain the keys.
  *
  * The text is written backward, because in protobuf the length of a message precedes its content.
  */
