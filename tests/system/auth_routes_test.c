@@ -112,6 +112,8 @@ static const struct rpc_case rpc_cases[] = {
     {ID_CLUSTER_STATUS, USER, "{}", "", NULL},
     {ID_CHANGE_MEMBER, ROOT, "{}", "", "operation is missing"},
     {ID_EVENTS, USER, "{}", "", NULL},
+    {ID_BACKUP, ROOT, NULL, "", NULL},
+    {ID_BACKUP, ROOT, NULL, "\010\001", NULL},
     {ID_IMPORT, ROOT, NULL, "", NULL},
     {ID_HEALTH_CHECK, PUBLIC, NULL, "", NULL},
     {ID_HEALTH_WATCH, PUBLIC, NULL, "", NULL},
