@@ -6,7 +6,8 @@
 #include "common/clock.h"
 #include "common/event.h"
 
-/* If this member learns of an election at least this late, the event states the election's age. */
+/* If this much time has passed when this member learns of an election, the event gives the delay.
+ */
 #define LATE_MS 2000
 
 static bool was_leader(const struct election_events *events)

@@ -15,8 +15,9 @@
 void ms_cluster_options_unset(struct ms_config *config);
 
 /*
- * Sets config->finds_id. If it is false, applies the defaults of --id and --cluster. Returns
- * MS_EUSAGE if the options mix the two ways to identify a node.
+ * Decides whether the node is given its id (--id and --cluster) or must find it
+ * (--initial-cluster), and stores that in config->finds_id. In the first case, applies the defaults
+ * of --id and --cluster. Returns MS_EUSAGE if the options mix both cases.
  */
 int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err);
 

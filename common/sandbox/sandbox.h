@@ -26,8 +26,9 @@
 int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err);
 
 /*
- * Returns MS_EPERM if the caller has capabilities, and could not use the directory without them, as
- * a worker must. A missing directory is not an error. Returns MS_EIO on other failures.
+ * Checks that a worker, which has no capabilities, can use the directory. Returns MS_EPERM if the
+ * caller can use it only because of its own capabilities. A missing directory is not an error.
+ * Returns MS_EIO on other failures.
  */
 int ms_sandbox_check_dir(const char *path, struct ms_err *err);
 

@@ -212,9 +212,9 @@ void api_backups_check_space(struct api_backups *backups, bool is_short, raft_in
             backup->had_space = true;
         } else if (backup->is_streaming && backup->had_space &&
                    backup->snapshot_index < oldest_index) {
-            (void)ms_err_set(&err, MS_ENOSPC, 0,
-                             "disk space ran out during the download, and writes need the space of "
-                             "its snapshot file; free some space or use another member");
+            (void)ms_err_set(
+                &err, MS_ENOSPC, 0,
+                "the download was aborted because disk space ran out, and its snapshot file had to be deleted; free some space or use another member");
             fail_backup(backup, &err);
         }
     }

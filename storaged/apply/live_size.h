@@ -25,7 +25,7 @@ struct live_size {
     uint64_t bytes;
     uint64_t puts;    /* number of puts since the size was loaded */
     bool is_complete; /* true once all keys have been counted */
-    bool is_stored;   /* true if the engine's record holds `bytes` */
+    bool is_stored;   /* true if the current size is saved in the engine */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX]; /* last key that was counted, unless the count is complete */
 };
