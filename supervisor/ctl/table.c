@@ -25,10 +25,10 @@
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \
      help,                                                                         \
      .run = ctl_admin},
-#define CLUSTER_COMMAND(name, subcommand, min, max, usage, help, function)                        \
-    {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(LEARNER)}, \
-     help,                                                                                        \
-     .run = ctl_admin,                                                                            \
+#define CLUSTER_COMMAND(name, subcommand, min, max, usage, help, function)                 \
+    {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE_OR_DATA | OPTION(LEARNER)}, \
+     help,                                                                                 \
+     .run = ctl_admin,                                                                     \
      .run_data = ctl_cluster},
 
 const struct ctl_command ctl_commands[] = {
@@ -190,8 +190,8 @@ const struct ctl_command ctl_commands[] = {
 #include "supervisor/admin/commands.def"
 
     {{"events", NULL, 0, ANY, "events [DIR...]",
-      .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(SINCE_TIME) | OPTION(UNTIL) | OPTION(KIND) |
-                 OPTION(LIMIT)},
+      .options =
+          OPTIONS_NODE_OR_DATA | OPTION(SINCE_TIME) | OPTION(UNTIL) | OPTION(KIND) | OPTION(LIMIT)},
      "show elections, crashes, stalls and other events",
      "With several --endpoints, merges the members' events by time. With DIR, reads a\n"
      "data directory instead, which also works for a stopped node. --limit keeps the\n"
@@ -206,8 +206,8 @@ const struct ctl_command ctl_commands[] = {
      "take a snapshot of this node's state",
      .run = ctl_snapshot},
     {{"backup", NULL, 0, 1, "backup FILE|-|--backup-dir DIR",
-      .options = OPTIONS_NODE | OPTIONS_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) |
-                 OPTION(BACKUP_KEEP) | OPTION(BACKUP_KEY_FILE)},
+      .options = OPTIONS_NODE_OR_DATA | OPTION(LOCAL) | OPTION(BACKUP_DIR) | OPTION(BACKUP_KEEP) |
+                 OPTION(BACKUP_KEY_FILE)},
      "write and verify a backup of the current data",
      "FILE must not exist yet, and - is standard output. With --endpoints, the backup\n"
      "is downloaded, which requires the root role.\n"

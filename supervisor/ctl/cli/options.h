@@ -91,6 +91,8 @@ _Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options
 #define OPTIONS_DATA (OPTIONS_CONNECTION | OPTION(TIMEOUT) | OPTION(OUTPUT) | OPTION(JSON))
 /* Options accepted by all commands that use the admin socket. */
 #define OPTIONS_NODE (OPTION(SOCKET) | OPTION(JSON))
+/* Options accepted by the commands that use either the admin socket or the etcd API. */
+#define OPTIONS_NODE_OR_DATA (OPTIONS_DATA | OPTION(SOCKET))
 /* Options of `import --from`. */
 #define OPTIONS_MIRROR                                                                           \
     (OPTION(FROM) | OPTION(FROM_PREFIX) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) |              \
