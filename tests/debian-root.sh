@@ -6,12 +6,11 @@
 # script needs root, and leaves nothing mounted.
 #
 # debootstrap runs once for each release. Its result is cached in DEBIAN_CACHE (build/debian).
-# DEBIAN_MIRROR and DEBIAN_SECURITY_MIRROR select the mirrors.
+# DEBIAN_MIRROR and DEBIAN_SECURITY_MIRROR select the mirrors. The default is debootstrap's mirror.
 set -euo pipefail
 release=$1
 root=$2
 cached=${DEBIAN_CACHE:-build/debian}/$release.tar
-mirror=${DEBIAN_MIRROR:-http://deb.debian.org/debian}
 
 mkdir -p "$root" "${cached%/*}"
 chmod 755 "$root"
@@ -21,9 +20,9 @@ else
     "$(dirname "$0")/../deploy/install-deps.sh" debootstrap
     echo "creating a minimal Debian $release system; this takes a few minutes"
     # debootstrap mounts /proc and /sys, and does not unmount them if it is killed.
-    log=$(unshare --mount debootstrap --variant=minbase "$release" "$root" "$mirror" 2>&1) || {
+    log=$(unshare --mount debootstrap --variant=minbase "$release" "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} 2>&1) || {
         tail -n 5 <<<"$log" >&2
-        echo "debian-root: debootstrap failed for $release; check the mirror $mirror" >&2
+        echo "debian-root: debootstrap failed for $release; check the network, or set DEBIAN_MIRROR" >&2
         exit 1
     }
     rm -f "$root"/var/cache/apt/archives/*.deb
@@ -31,6 +30,7 @@ else
     mv "$cached.$$" "$cached"
 fi
 
+mirror=${DEBIAN_MIRROR:-$(awk '$1 == "deb" { print $2; exit }' "$root/etc/apt/sources.list")}
 cp /etc/hosts /etc/resolv.conf "$root/etc"
 apt-config dump Acquire::http Acquire::Check-Valid-Until Acquire::Check-Date >"$root/etc/apt/apt.conf.d/host"
 cat >"$root/etc/apt/sources.list" <<END
