@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "tests/sim/sim.h"
 
@@ -89,10 +90,11 @@ static uint64_t digest_ids(const struct raft_ids *ids, uint64_t salt)
     uint64_t sum = salt;
 
     for (size_t i = 0; i < ids->count; i++) {
-        uint64_t salted[2] = {ids->ids[i], salt};
-
-        /* Adding up the digests makes the hash independent of the order of the node ids. */
-        sum += check_digest(salted, sizeof(salted));
+        /*
+         * Adding up the hashes makes the result independent of the order of the node ids. The sums
+         * of FNV hashes (check_digest()) collide for small ids, so this needs a stronger hash.
+         */
+        sum += XXH3_64bits_withSeed(&ids->ids[i], sizeof(ids->ids[i]), salt);
     }
     return sum;
 }

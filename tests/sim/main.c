@@ -51,6 +51,9 @@ static const uint64_t regressions[] = {
      * node had become the leader.
      */
     1000156,
+    /* Two different configurations had the same digest, so a leader kept sending an old snapshot.
+     */
+    178946790131492,
 };
 
 struct arguments {
