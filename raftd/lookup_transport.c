@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/log.h"
+#include "raftd/allocator.h"
 
 /* The transport has already logged the reason, and tries again. */
 static void on_rejected(void *ctx, const struct peers_hello *theirs, enum peers_rejection reason,
@@ -24,18 +25,6 @@ static void on_node_down(void *ctx, node_id peer)
 static void on_closed(void *ctx)
 {
     (void)ctx;
-}
-
-static void *allocate(void *ctx, size_t len_bytes)
-{
-    (void)ctx;
-    return malloc(len_bytes);
-}
-
-static void release(void *ctx, void *memory)
-{
-    (void)ctx;
-    free(memory);
 }
 
 static void add_contact(struct lookup_transport *transport, node_id id, const char *urls)
@@ -64,7 +53,7 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
                           const struct peers_events *events, int bundle_fd, struct ms_err *err)
 {
     const struct peers_options options = {.loop = &transport->loop,
-                                          .alloc = {.alloc = allocate, .free = release},
+                                          .alloc = allocator_malloc,
                                           .self = config->id,
                                           .uses_tls = ms_config_peers_use_tls(config),
                                           .allows_plaintext = config->peer_allow_plaintext != 0,
