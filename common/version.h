@@ -16,6 +16,8 @@
 #define MS_CLUSTER_VERSION_1 1u
 /* Released in 0.2.0. The commands of this version and their results must not change. */
 #define MS_CLUSTER_VERSION_2 2u
+/* Not released yet. */
+#define MS_CLUSTER_VERSION_3 3u
 
 /*
  * Returns the highest cluster version that this build supports. It is a function rather than a
