@@ -127,7 +127,7 @@ static int create_device(uint32_t host)
     require(control >= 0, "create a socket");
     set_address(control, SIOCSIFADDR, SUBNET | host);
     set_address(control, SIOCSIFNETMASK, NETMASK);
-    /* Some kernels refuse this in a user namespace. The default of 500 packets then remains. */
+    /* Some kernels reject this in a user namespace. The default of 500 packets then remains. */
     (void)ioctl(control, SIOCSIFTXQLEN, &queue);
     device.ifr_flags = IFF_UP;
     require(ioctl(control, SIOCSIFFLAGS, &device) == 0, "enable a TUN device");
