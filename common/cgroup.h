@@ -1,9 +1,10 @@
 /*
- * Finds the memory limit of the process's control group, for cgroup v1 and v2.
+ * Finds the memory and CPU limits of the process's control group, for cgroup v1 and v2.
  */
 #ifndef METASTORE_COMMON_CGROUP_H
 #define METASTORE_COMMON_CGROUP_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /*
@@ -12,5 +13,11 @@
  * tests.
  */
 uint64_t ms_cgroup_memory_limit_bytes(const char *proc_dir);
+
+/*
+ * Returns true if the process's cgroup or one of its ancestors has a CPU quota. proc_dir is as
+ * above.
+ */
+bool ms_cgroup_has_cpu_limit(const char *proc_dir);
 
 #endif

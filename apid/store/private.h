@@ -81,6 +81,7 @@ struct store {
 
     struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
     size_t calls_bytes;       /* memory held by pending store calls */
+    uint64_t calls_started;
 
     struct inflight proposals;
     size_t proposal_count;         /* number of entries in `proposals` */

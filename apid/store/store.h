@@ -28,6 +28,7 @@
 #include "apid/store/inflight.h"
 #include "apid/store/trace.h"
 #include "common/auth/decide.h"
+#include "common/busy_poll.h"
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/heap.h"
@@ -426,6 +427,9 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
  * is pending, in which case the caller must not sleep.
  */
 bool store_prepare_sleep(struct store *store);
+
+/* Returns the number of calls that have started, and of those that have not completed yet. */
+struct ms_busy_poll_load store_load(const struct store *store);
 
 /* Handles a limited number of pending messages from both raftd and storaged. */
 void store_receive(struct store *store);

@@ -90,3 +90,22 @@ Test(cgroup, v1_with_only_a_subtree_mounted)
     write_file("a/memory.stat", "cache 5\nhierarchical_memory_limit 2000\n");
     cr_assert_eq(ms_cgroup_memory_limit_bytes(dir), 2000);
 }
+
+Test(cgroup, v2_finds_the_cpu_quota_of_an_ancestor)
+{
+    start("0::/a/b\n", "/", "cgroup2 cgroup2 rw");
+    write_file("a/b/cpu.max", "max 100000\n");
+    write_file("a/b/memory.max", "3000\n");
+    cr_assert_not(ms_cgroup_has_cpu_limit(dir));
+    write_file("a/cpu.max", "50000 100000\n");
+    cr_assert(ms_cgroup_has_cpu_limit(dir));
+}
+
+Test(cgroup, v1_finds_the_cpu_quota)
+{
+    start("5:cpuset:/\n4:cpu,cpuacct:/a\n", "/", "cgroup cgroup rw,cpu,cpuacct");
+    write_file("a/cpu.cfs_quota_us", "-1\n");
+    cr_assert_not(ms_cgroup_has_cpu_limit(dir));
+    write_file("a/cpu.cfs_quota_us", "200000\n");
+    cr_assert(ms_cgroup_has_cpu_limit(dir));
+}
