@@ -30,8 +30,9 @@ enum member_offset {
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
      MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
-/* This flag exists only in the encoding. */
-#define FLAG_HAS_NAME 64u
+/* These flags exist only in the encoding. */
+#define FLAG_HAS_NAME      64u
+#define FLAG_HAS_PLACEMENT 128u
 
 static size_t url_bytes(const struct ms_conf_member *member)
 {
@@ -56,7 +57,8 @@ size_t ms_conf_state_encoded_bytes(const struct ms_conf_state *conf)
     assert(conf->member_count <= MS_STATUS_MEMBERS_MAX);
     for (uint32_t i = 0; i < conf->member_count; i++) {
         total += MEMBER_BYTES + url_bytes(&conf->members[i]) +
-                 client_urls_bytes(&conf->members[i]) + name_field_bytes(&conf->members[i]);
+                 client_urls_bytes(&conf->members[i]) + name_field_bytes(&conf->members[i]) +
+                 ms_placement_encoded_bytes(&conf->members[i].placement);
     }
     return total;
 }
@@ -79,7 +81,9 @@ void ms_conf_state_encode(const struct ms_conf_state *conf, uint8_t *dst)
 
         ms_le_put_u64(dst + OFFSET_ID, member->id);
         ms_le_put_u64(dst + OFFSET_DATA_ID, member->data_id);
-        ms_le_put_u32(dst + OFFSET_FLAGS, member->flags | (len_name_field > 0 ? FLAG_HAS_NAME : 0));
+        ms_le_put_u32(dst + OFFSET_FLAGS,
+                      member->flags | (len_name_field > 0 ? FLAG_HAS_NAME : 0) |
+                          (member->placement.is_set != 0 ? FLAG_HAS_PLACEMENT : 0));
         ms_le_put_u16(dst + OFFSET_URL_BYTES, (uint16_t)len_url);
         ms_le_put_u16(dst + OFFSET_CLIENT_URLS_BYTES, (uint16_t)len_client_urls);
         dst += MEMBER_BYTES;
@@ -91,6 +95,7 @@ void ms_conf_state_encode(const struct ms_conf_state *conf, uint8_t *dst)
             memcpy(dst + 1, member->name, len_name_field - 1);
             dst += len_name_field;
         }
+        dst += ms_placement_encode(&member->placement, dst);
     }
 }
 
@@ -117,6 +122,8 @@ static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_con
 {
     size_t len_url;
     size_t len_client_urls;
+    size_t at;
+    uint32_t flags;
 
     if (len_bytes < MEMBER_BYTES) {
         return 0;
@@ -125,7 +132,8 @@ static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_con
     len_client_urls = ms_le_get_u16(data + OFFSET_CLIENT_URLS_BYTES);
     out->id = ms_le_get_u64(data + OFFSET_ID);
     out->data_id = ms_le_get_u64(data + OFFSET_DATA_ID);
-    out->flags = ms_le_get_u32(data + OFFSET_FLAGS) & ~FLAG_HAS_NAME;
+    flags = ms_le_get_u32(data + OFFSET_FLAGS);
+    out->flags = flags & ~(FLAG_HAS_NAME | FLAG_HAS_PLACEMENT);
     if (out->id == 0 || out->flags == 0 || (out->flags & ~(uint32_t)FLAGS_ALL) != 0 ||
         len_url >= sizeof(out->peer_url) || len_client_urls >= sizeof(out->client_urls) ||
         len_url + len_client_urls > len_bytes - MEMBER_BYTES ||
@@ -136,10 +144,16 @@ static size_t decode_member(const uint8_t *data, size_t len_bytes, struct ms_con
     out->peer_url[len_url] = '\0';
     memcpy(out->client_urls, data + MEMBER_BYTES + len_url, len_client_urls);
     out->client_urls[len_client_urls] = '\0';
-    if ((ms_le_get_u32(data + OFFSET_FLAGS) & FLAG_HAS_NAME) != 0) {
-        return decode_name(data, len_bytes, MEMBER_BYTES + len_url + len_client_urls, out);
+    at = MEMBER_BYTES + len_url + len_client_urls;
+    if ((flags & FLAG_HAS_NAME) != 0) {
+        at = decode_name(data, len_bytes, at, out);
     }
-    return MEMBER_BYTES + len_url + len_client_urls;
+    if (at != 0 && (flags & FLAG_HAS_PLACEMENT) != 0) {
+        const size_t used = ms_placement_decode(data + at, len_bytes - at, &out->placement);
+
+        return used != 0 ? at + used : 0;
+    }
+    return at;
 }
 
 int ms_conf_state_decode(const uint8_t *data, size_t len_bytes, struct ms_conf_state *out)

@@ -1,7 +1,7 @@
 #include "common/version.h"
 
 #ifndef MS_CLUSTER_VERSION_MAX
-#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_2
+#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
 #endif
 
 uint32_t ms_version_cluster_max(void)

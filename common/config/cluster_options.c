@@ -97,6 +97,12 @@ int ms_cluster_options_check(const struct ms_config *config, struct ms_err *err)
     if (!ms_member_name_is_valid(config->name, strlen(config->name))) {
         return ms_err_set(err, MS_EUSAGE, 0, "option --name must be valid UTF-8");
     }
+    if (!ms_zone_is_valid(config->zone, strlen(config->zone))) {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "option --zone may contain only letters, digits, dots, hyphens and "
+                          "underscores, not \"%s\"",
+                          config->zone);
+    }
     if (config->advertise_peer_urls[0] != '\0') {
         return check_advertised(config, err);
     }

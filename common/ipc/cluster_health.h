@@ -52,6 +52,15 @@ enum ms_cluster_state {
 #define MS_HEALTH_REASONS_MAX   (MS_STATUS_MEMBERS_MAX + 8)
 #define MS_HEALTH_SUMMARY_BYTES 768
 
+/* The members of one zone, and what the loss of that zone would mean. */
+struct ms_zone_health {
+    const char *name; /* points into the struct ms_node_status that was assessed */
+    uint32_t members; /* including learners */
+    uint32_t voters;
+    uint32_t voters_healthy;
+    bool survives_loss; /* true if the healthy voters outside the zone form a quorum */
+};
+
 struct ms_cluster_health {
     enum ms_cluster_state state;
     /* False if raftd is not updating the status page. The page's health data is then invalid. */
@@ -60,6 +69,10 @@ struct ms_cluster_health {
     uint32_t voters_healthy;      /* voters that are reachable and report no problem */
     uint32_t members_unreachable; /* including learners */
     uint32_t failure_tolerance;   /* healthy voters in excess of a quorum */
+    uint32_t zones_with_voters;
+    uint32_t zones_critical; /* zones with voters whose loss the cluster would not survive */
+    size_t zone_count;
+    struct ms_zone_health zones[MS_STATUS_MEMBERS_MAX]; /* in the order of their first members */
     size_t reason_count;
     /* Why the cluster is not healthy, most important first. A reason has no final period. */
     char reasons[MS_HEALTH_REASONS_MAX][MS_HEALTH_REASON_BYTES];

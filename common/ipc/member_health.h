@@ -7,6 +7,7 @@
 
 #include <stdint.h>
 
+#include "common/placement.h"
 #include "common/types.h"
 
 /*
@@ -43,6 +44,14 @@ enum ms_reachability {
 
 #define MS_RELEASE_VERSION_BYTES 32 /* buffer size for a release version, including the NUL */
 
+/* Number of peers to which a member reports its round-trip time. */
+#define MS_ROUND_TRIPS_MAX 16
+
+struct ms_round_trip {
+    node_id to;
+    uint64_t time_us;
+};
+
 /* What a member says about itself. */
 struct ms_member_report {
     raft_index commit; /* the highest index that the member knows to be committed */
@@ -51,6 +60,12 @@ struct ms_member_report {
     uint32_t problems;   /* bit set of enum ms_problem */
     uint32_t is_leader;
     char version[MS_RELEASE_VERSION_BYTES];
+    /* the member's options, which may not be in the membership yet; not set by release 0.2.0 */
+    struct ms_placement placement;
+    /* 1 if the member could not win an election, for example because it reaches no quorum */
+    uint32_t is_unelectable;
+    uint32_t round_trip_count;
+    struct ms_round_trip round_trips[MS_ROUND_TRIPS_MAX];
 };
 
 struct ms_member_health {

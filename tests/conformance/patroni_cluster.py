@@ -147,7 +147,7 @@ def run(build, seconds, work, stack):
         stack.callback(node.terminate)
     until("the store is ready", lambda: all(request(port, "/readyz") for port in store))
     until("the cluster supports users", lambda: all(
-        "\nmetastore_cluster_version 2\n" in request(port, "/metrics")[0] for port in store))
+        "\nmetastore_cluster_version 3\n" in request(port, "/metrics")[0] for port in store))
     enable_authentication(store[0])
     databases = {}
     for name in "abc":

@@ -236,7 +236,7 @@ static void begin_idle(size_t node_count, const char *const *arguments)
         cluster_wait_ready(&cluster, i);
     }
     for (size_t i = 0; i < NODES; i++) {
-        WAIT_FOR(admin_status_number(node_at(i), "cluster_version") == 2);
+        WAIT_FOR(admin_status_number(node_at(i), "cluster_version") >= 2);
     }
     put_value();
 }
@@ -551,7 +551,7 @@ Test(divergence, corrupt_sst_is_repaired_when_an_apply_finds_it)
 
     skip_without_rocksdb();
     at = next_of(cluster_begin(passive_rocksdb));
-    WAIT_FOR(admin_status_number(node_at(at), "cluster_version") == 2);
+    WAIT_FOR(admin_status_number(node_at(at), "cluster_version") >= 2);
     put_value();
     node_stop(node_at(at));
     start_with_corrupt_sst(at);

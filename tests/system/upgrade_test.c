@@ -30,7 +30,7 @@ Test(upgrade, older_build_stops_when_it_receives_a_newer_snapshot)
     peers[2].node.binary = binary;
     spawn(2, peer_urls(1, 2, 0), true);
     expect_exit(2, 1);
-    cr_assert(node_log_has(&peers[2].node, "from a peer requires cluster version 2"));
+    cr_assert(node_log_has(&peers[2].node, "from a peer requires cluster version 3"));
     files_path(path, sizeof(path), "%s/snap", peers[2].node.node_dir);
     cr_assert_eq(files_list(path, "", names, 1), 0);
 

@@ -38,7 +38,7 @@ Test(cluster_version, raise_waits_for_every_member)
     cr_assert_eq(cluster_version_run(&version, now), 0, "the learner has not reported");
     report(3, MS_CLUSTER_VERSION_1);
     cr_assert_eq(cluster_version_run(&version, now), 0);
-    report(3, MS_CLUSTER_VERSION_2 + 1);
+    report(3, ms_version_cluster_max() + 1);
     cr_assert_eq(cluster_version_run(&version, now), MS_CLUSTER_VERSION_2);
     cr_assert_eq(cluster_version_run(&version, now), 0, "one proposal is pending");
 }
