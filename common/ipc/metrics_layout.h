@@ -77,6 +77,8 @@ enum peer_column {
     PEER_SENT_BYTES,
     PEER_RECEIVED_BYTES,
     PEER_SEND_FAILURES,
+    PEER_ROUND_TRIP_NS, /* This column and the following ones are gauges. */
+    PEER_WINDOW_BYTES,
     PEER_COLUMNS
 };
 

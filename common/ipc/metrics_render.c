@@ -287,8 +287,8 @@ static void render_histogram(struct text *text, const struct ms_metrics_page *pa
 
 /* ---- peers; as in etcd, their ids are hexadecimal ---- */
 
-static void render_peer_counter(struct text *text, const struct ms_metrics_page *page,
-                                enum peer_column column)
+static void render_peer_column(struct text *text, const struct ms_metrics_page *page,
+                               enum peer_column column)
 {
     static const struct metric_row rows[PEER_COLUMNS] = {
         [PEER_SENT_BYTES] = {.exposition = "etcd_network_peer_sent_bytes_total",
@@ -301,16 +301,29 @@ static void render_peer_counter(struct text *text, const struct ms_metrics_page 
             {.exposition = "etcd_network_peer_sent_failures_total",
              .labels = "To",
              .help = "Total number of Raft messages that could not be sent to a peer."},
+        [PEER_ROUND_TRIP_NS] =
+            {.exposition = "metastore_peer_round_trip_seconds",
+             .labels = "To",
+             .help = "Smoothed round-trip time to a peer, or 0 if it is not connected."},
+        [PEER_WINDOW_BYTES] =
+            {.exposition = "metastore_peer_window_bytes",
+             .labels = "To",
+             .help = "Current limit on the bytes of log entries that are in transit to a peer."},
     };
 
-    add_help_and_type(text, &rows[column], "counter");
+    add_help_and_type(text, &rows[column], column < PEER_ROUND_TRIP_NS ? "counter" : "gauge");
     for (size_t i = 0; i < PEER_COUNT; i++) {
         const struct peer_counters *peer = &page->roles[MS_ROLE_RAFTD].part.peers[i];
         const node_id id = load(&peer->id);
 
-        if (id != 0) {
-            text_add(text, "%s{%s=\"%" PRIx64 "\"} %" PRIu64 "\n", rows[column].exposition,
-                     rows[column].labels, id, load(&peer->values[column]));
+        if (id == 0) {
+            continue;
+        }
+        text_add(text, "%s{%s=\"%" PRIx64 "\"} ", rows[column].exposition, rows[column].labels, id);
+        if (column == PEER_ROUND_TRIP_NS) {
+            add_seconds(text, load(&peer->values[column]));
+        } else {
+            text_add(text, "%" PRIu64 "\n", load(&peer->values[column]));
         }
     }
 }
@@ -324,7 +337,7 @@ static void render_peers(struct text *text, const struct ms_metrics_page *page)
                                        "Time that a peer takes to respond to a ping, in seconds."};
 
     for (enum peer_column column = 0; column < PEER_COLUMNS; column++) {
-        render_peer_counter(text, page, column);
+        render_peer_column(text, page, column);
     }
     add_help_and_type(text, &row, "histogram");
     for (size_t i = 0; i < PEER_COUNT; i++) {

@@ -53,6 +53,8 @@ struct fake_network {
     size_t control_count;
     /* The latest health report to each node. `controls` omits these periodic messages. */
     struct fake_control reports[FIXTURE_MEMBERS_MAX];
+    uint32_t round_trip_us[FIXTURE_MEMBERS_MAX];
+    bool is_remote[FIXTURE_MEMBERS_MAX];
     struct peers_activity activity[FIXTURE_MEMBERS_MAX]; /* Set by the test. */
     struct fake_transfer transfers[64];
     size_t transfer_count;
@@ -113,6 +115,22 @@ static inline bool network_is_connected(const struct peers *peers, node_id peer)
     const struct fake_network *network = (const struct fake_network *)peers;
 
     return peer < FIXTURE_MEMBERS_MAX && network->connected[peer];
+}
+
+/* Returns the round-trip time that the test has set for the peer. */
+static inline uint32_t network_round_trip_us(const struct peers *peers, node_id peer)
+{
+    const struct fake_network *network = (const struct fake_network *)peers;
+
+    return peer < FIXTURE_MEMBERS_MAX ? network->round_trip_us[peer] : 0;
+}
+
+/* Records whether the peer is in another zone. */
+static inline void network_set_remote(struct peers *peers, node_id peer, bool is_remote)
+{
+    if (peer < FIXTURE_MEMBERS_MAX) {
+        ((struct fake_network *)peers)->is_remote[peer] = is_remote;
+    }
 }
 
 /* Returns the activity that the test has set for the peer. */
@@ -213,6 +231,8 @@ static inline struct peers_network network_calls(struct fake_network *network)
                                   .send_control = network_send_control,
                                   .flush = network_flush,
                                   .is_connected = network_is_connected,
+                                  .round_trip_us = network_round_trip_us,
+                                  .set_remote = network_set_remote,
                                   .poll_activity = network_poll_activity,
                                   .set_members = network_set_members,
                                   .revalidate = network_revalidate,
