@@ -53,7 +53,7 @@ libcurl4-openssl-dev python3-etcd3gw dpkg-dev" ;;
     deb) packages="$build dpkg-dev" ;;
     image) packages="$build python3 binutils ca-certificates" ;;
     dist) packages="$build python3 binutils ca-certificates dpkg-dev patchelf" ;;
-    bench) packages="$build python3 wrk nghttp2-client" ;;
+    bench) packages="$build python3 wrk" ;;
     fuzz) packages="$build clang libclang-rt-dev libcriterion-dev" ;;
     lint) packages="$build clang-format clang-tidy cppcheck" ;;
     *) packages=$argument ;;

@@ -3,104 +3,146 @@
 
     bench.py --build DIR [--parts LIST] [--rounds N] [--seconds S]
 
-Parts:
-    one node          throughput, grpc, watch, leases, memory, million, start, auth
-    storage engines   engines, tenmillion, snapshot, growth
-    three nodes       cluster, failover, catchup
+By default, the parts of the comparison with etcd run, which deploy/docs/benchmarks.md describes.
+tests/README.md lists the other parts. The variable ETCD names the etcd to compare with. The default
+is the one that `make bench` downloads.
 
-The rounds of all servers are interleaved, so that a change in the machine's speed affects them
-equally. The table shows medians and their spread. The results are also written to DIR/bench.json
-and DIR/bench.svg. Requires wrk and h2load. etcd is measured if it is on the PATH.
+The results of a part are printed and written to DIR/bench.json as soon as the part ends. They
+replace only the previous results of that part. DIR/bench.svg is a chart of the whole file.
 """
 import argparse
+import datetime
 import json
 import os
-import shutil
+import pathlib
+import shlex
 import subprocess
 import sys
 import tempfile
+import time
 
 import cluster
-import engines
+import comparison
 import growth
-import grpc_calls
 import security
 import single
 import streams
-from report import Results, machine, print_table, rows_of, write_chart
-from servers import BareH2o, Etcd, Metastore
+import tables
+from report import Results, machine, print_columns, print_table, rows_of, write_chart
+from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
-ONE_NODE = {**grpc_calls.PARTS, **streams.PARTS, **single.PARTS}
-OTHER_PARTS = {**engines.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS}
-GOALS = {**single.GOALS, **grpc_calls.GOALS, **streams.GOALS, **engines.GOALS, **security.GOALS,
-         **cluster.GOALS}
-
-
-def run_single(results, selected, directory, args):
-    bare_path = os.path.join(args.build, "tests/bench/bare_h2o")
-    servers = [Metastore(directory, os.path.join(args.build, "metastore")),
-               Etcd(directory) if shutil.which("etcd") else None,
-               BareH2o(directory, bare_path) if os.path.exists(bare_path) else None]
-    try:
-        for name, part in ONE_NODE.items():
-            if name in selected:
-                for server in filter(None, servers):
-                    server.data = "million" if name == "start" else name
-                print(f"  measuring {name}", flush=True)
-                part(results, servers, args)
-    finally:
-        for server in filter(None, servers):
-            server.clean()
+ONE_NODE = {**streams.PARTS, **single.PARTS}
+OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS}
+GOALS = {**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS}
 
 
-def etcd_version():
-    """Returns the version of the etcd on the PATH, or None if there is none."""
-    return subprocess.check_output(["etcd", "--version"], text=True).split()[2] if shutil.which("etcd") else None
+def run_part(name, results, args):
+    # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
+    with tempfile.TemporaryDirectory(prefix="bench-data-", dir=args.build) as directory:
+        if name in OTHER_PARTS:
+            OTHER_PARTS[name](results, directory, args)
+            return
+        servers = [Metastore(directory, os.path.join(args.build, "metastore")),
+                   Etcd(directory) if ETCD else None,
+                   BareH2o(directory, os.path.join(args.build, "tests/bench/bare_h2o"))]
+        try:
+            ONE_NODE[name](results, servers, args)
+        finally:
+            for server in filter(None, servers):
+                server.clean()
 
 
-def main():
-    names = list(ONE_NODE) + list(OTHER_PARTS)
+def contenders(build):
+    """Returns the servers of the comparison. See comparison.py for the format."""
+    binary = os.path.join(build, "metastore")
+    found = {tables.MEMORY: (binary, [])}
+    if os.environ.get("ROCKSDB") != "0":
+        found[tables.ROCKSDB] = (binary, ["--storage", "rocksdb"])
+    else:
+        print("SKIP: this build has no RocksDB engine")
+    if ETCD:
+        found[tables.ETCD] = None
+    else:
+        print("SKIP: there is no etcd to compare with; run make bench, or set ETCD")
+    return found
+
+
+def conditions(args):
+    """Returns what a reader of the results must know about this run."""
+    version = subprocess.check_output([os.path.join(args.build, "metastore"), "--version"], text=True)
+    probe = subprocess.check_output([os.path.join(args.build, "tests/bench/disk_probe"), args.build, "300"])
+    return {"machine": machine(), "sync_us": json.loads(probe)["p50_us"], "metastore_version": version.strip(),
+            "etcd_version": etcd_version(), "date": datetime.date.today().isoformat(),
+            "command": shlex.join(sys.argv), "rounds": args.rounds, "seconds": args.seconds, "keys": args.keys}
+
+
+def save(args, name, part):
+    """Replaces a part in bench.json, or removes it if `part` is None. Redraws the chart."""
+    path = pathlib.Path(args.build, "bench.json")
+    parts = json.loads(path.read_text(encoding="utf-8")).get("parts", {}) if path.exists() else {}
+    parts = {key: value for key, value in {**parts, name: part}.items() if value}
+    path.with_suffix(".tmp").write_text(json.dumps({"parts": parts}, indent=1), encoding="utf-8")
+    path.with_suffix(".tmp").replace(path)
+
+    results, charted = Results(), {}
+    for saved in parts.values():
+        results.samples.update(saved["samples"])
+    for row in tables.rows_of(parts.values()):
+        if row.factor(tables.MEMORY):
+            charted[row.metric] = (tables.FIGURES[row.figure][1], tables.ROCKSDB, "", None)
+    versions = ", ".join(sorted({saved["etcd_version"] or "absent" for saved in parts.values()}))
+    write_chart(rows_of(results, {**charted, **GOALS}), path.with_suffix(".svg"), f"{machine()}; etcd {versions}")
+
+
+def parse_arguments():
+    names = list(OTHER_PARTS) + list(ONE_NODE)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("--build", required=True)
-    parser.add_argument("--parts", default=",".join(names), help="comma-separated subset of " + ",".join(names))
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
+    parser.add_argument("--build", required=True, type=os.path.abspath)
+    parser.add_argument("--parts", default=",".join(comparison.PARTS),
+                        help="all, or a comma-separated subset of " + ",".join(names))
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=2, help="duration of each measurement")
     parser.add_argument("--keys", type=int, default=single.MILLION,
-                        help="number of keys for the parts million, snapshot, growth and catchup")
-    parser.add_argument("--many", type=int, default=10 * single.MILLION,
-                        help="number of keys for the part tenmillion")
+                        help="number of keys for the parts list, million, growth and catchup; "
+                             "the part maintenance uses a tenth of it")
     parser.add_argument("--watches", type=int, default=single.MILLION,
                         help="number of idle watches for the part watch")
     args = parser.parse_args()
-    args.build = os.path.abspath(args.build)
-    selected = args.parts.split(",")
-    if not set(selected) <= set(names) or args.rounds < 1 or args.seconds < 1 or args.keys < 1 \
-            or args.many < 1 or args.watches < 1:
+    args.parts = names if args.parts == "all" else args.parts.split(",")
+    if not set(args.parts) <= set(names) or min(args.rounds, args.seconds, args.keys, args.watches) < 1:
         parser.error("unknown part, or a number that is not positive")
+    if os.environ.get("ETCD") and not ETCD:
+        parser.error(f"ETCD is {os.environ['ETCD']}, which is not an executable file")
+    return args
 
-    subtitle = f"{machine()}; medians of {args.rounds} rounds, {args.seconds} s each"
-    print(subtitle)
-    print("wrk -t1 -c64 and -c1, 16 B keys, 128 B values; etcd through its JSON gateway"
-          if shutil.which("etcd") else "etcd is not installed: the etcd columns will be empty", flush=True)
-    results = Results()
-    # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
-    directory = tempfile.mkdtemp(prefix="bench-data-", dir=args.build)
-    try:
-        run_single(results, selected, directory, args)
-        for name, part in OTHER_PARTS.items():
-            if name in selected:
-                print(f"  measuring {name}", flush=True)
-                part(results, directory, args)
-    finally:
-        shutil.rmtree(directory, ignore_errors=True)
 
-    rows = rows_of(results, GOALS)
-    if rows:
-        print_table(rows)
-    with open(os.path.join(args.build, "bench.json"), "w", encoding="utf-8") as f:
-        json.dump({"machine": machine(), "etcd_version": etcd_version(), "command": sys.argv, "rounds": args.rounds,
-                   "seconds": args.seconds, "rows": rows, "samples": results.samples}, f, indent=1)
-    write_chart(rows, os.path.join(args.build, "bench.svg"), subtitle)
+def main():
+    args = parse_arguments()
+    args.contenders = contenders(args.build)
+    run = conditions(args)
+    print(f"{run['metastore_version']}; etcd {run['etcd_version'] or 'absent'}\n"
+          f"{run['machine']}; a synced write takes {run['sync_us']} µs\n"
+          f"Medians of {args.rounds} rounds of {args.seconds} s", flush=True)
+    failed = []
+    for name in args.parts:
+        print(f"\nmeasuring {name}", flush=True)
+        results, began = Results(), time.monotonic()
+        try:
+            run_part(name, results, args)
+        except (SystemExit, OSError, subprocess.CalledProcessError) as error:
+            print(f"bench: the part {name} failed: {error}", file=sys.stderr)
+            failed.append(name)
+            save(args, name, None)
+            continue
+        part = {**run, "samples": results.samples}
+        save(args, name, part)
+        if rows := tables.rows_of([part]):
+            print_columns(tables.cells_of(rows, run["etcd_version"]), left=(0, 1, 7))
+        if rows := rows_of(results, GOALS):
+            print_table(rows)
+        print(f"{name} took {time.monotonic() - began:.0f} s")
+    if failed:
+        sys.exit(f"bench: these parts failed and have no results: {','.join(failed)}")
 
 
 if __name__ == "__main__":

@@ -1,119 +1,27 @@
-"""Benchmarks of three nodes on one machine: throughput, latency, failover and catch-up."""
+"""Benchmarks of three nodes on one machine: REST throughput, latency, failover and catch-up."""
 import base64
 import http.client
 import json
 import os
 import signal
-import shutil
 import subprocess
 import sys
 import threading
 import time
-import urllib.error
 
-from grpc_calls import h2load, times_etcd
-from servers import Etcd, Metastore, free_port
+from servers import ETCD, NODES, Cluster, Etcd, EtcdNode, MetastoreNode, free_port
 from single import KEYS, wrk
 
-NODES = 3
 FAILOVERS = 10
 CATCH_UP_CONNECTIONS = 16
 CATCH_UP_DEADLINE_S = 300
 TIMEOUT_S = 30
 
 
-class MetastoreNode(Metastore):
-    """One member of a metastore cluster. All members share the list peer_ports."""
-
-    def __init__(self, directory, binary, node_id, peer_ports):
-        super().__init__(directory, binary)
-        self.node_id, self.peer_ports = node_id, peer_ports
-        self.extra = []
-
-    def command(self):
-        urls = ",".join(f"http://127.0.0.1:{port}" for port in self.peer_ports)
-        return super().command() + ["--id", str(self.node_id), "--cluster", urls] + self.extra
-
-    def log_path(self):
-        return os.path.join(self.dir, f"{self.name}-{self.node_id}.log")
-
-    def status(self):
-        ctl = os.path.join(os.path.dirname(self.binary), "metastorectl")
-        socket_path = os.path.join(self.data_dir(), str(self.node_id), "admin.sock")
-        out = subprocess.run([ctl, "-S", socket_path, "--json", "status"], capture_output=True,
-                             text=True, check=True).stdout
-        return json.loads(out)["node"]
-
-    def is_leader(self):
-        return self.status()["state"] == "leader"
-
-
-class EtcdNode(Etcd):
-    def __init__(self, directory, node_id, peer_ports):
-        super().__init__(directory)
-        self.node_id, self.peer_ports = node_id, peer_ports
-
-    def data_dir(self):
-        return super().data_dir() + f"-{self.node_id}"
-
-    def log_path(self):
-        return os.path.join(self.dir, f"{self.name}-{self.node_id}.log")
-
-    def command(self):
-        client = f"http://127.0.0.1:{self.port}"
-        peer = f"http://127.0.0.1:{self.peer_ports[self.node_id - 1]}"
-        members = ",".join(f"n{i + 1}=http://127.0.0.1:{port}"
-                           for i, port in enumerate(self.peer_ports))
-        return ["etcd", "--name", f"n{self.node_id}", "--data-dir", self.data_dir(),
-                "--log-level", "error", "--enable-v2=false",
-                "--listen-client-urls", client, "--advertise-client-urls", client,
-                "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                "--initial-cluster", members]
-
-    def is_leader(self):
-        with self.request("POST", "/v3/maintenance/status", b"{}") as response:
-            status = json.load(response)
-        return status["leader"] == status["header"]["member_id"]
-
-
-class Cluster:
-    """A cluster of metastore or etcd nodes that are started and stopped together."""
-
-    def __init__(self, name, make_node):
-        peer_ports = [free_port() for _ in range(NODES)]
-        self.name = name
-        self.nodes = [make_node(i + 1, peer_ports) for i in range(NODES)]
-        self.peer_ports = peer_ports
-
-    def start(self, data):
-        for node in self.nodes:
-            node.data = data
-            node.launch()
-        for node in self.nodes:
-            node.wait_served()
-
-    def leader(self):
-        """Returns the leader. Polls, because that works for both metastore and etcd."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
-            for node in self.nodes:
-                try:
-                    if node.process is not None and node.is_leader():
-                        return node
-                except (OSError, subprocess.CalledProcessError, urllib.error.URLError):
-                    pass
-            time.sleep(0.01)
-        sys.exit(f"bench: no leader among the nodes of {self.name}")
-
-    def clean(self):
-        for node in self.nodes:
-            node.clean()
-
-
 def clusters(directory, args):
     binary = os.path.join(args.build, "metastore")
     all_clusters = [Cluster("metastore", lambda i, ports: MetastoreNode(directory, binary, i, ports))]
-    if shutil.which("etcd"):
+    if ETCD:
         all_clusters.append(Cluster("etcd", lambda i, ports: EtcdNode(directory, i, ports)))
     return all_clusters
 
@@ -145,7 +53,6 @@ def measure(results, cluster, seconds):
     results.add("3 nodes: GET/s at the leader", cluster.name, rate)
     rate, _, _ = wrk(follower, follower.put, 64, seconds)
     results.add("3 nodes: PUT/s through a follower", cluster.name, rate)
-    results.add("3 nodes: gRPC Put/s, 8 x 8 calls", cluster.name, h2load(leader, "Put", 8, 8, seconds)[0])
 
 
 # ---- failover -------------------------------------------------------------------------------
@@ -248,9 +155,8 @@ def catch_up(results, directory, args):
 def add_node(results, directory, cluster, leader):
     new_id = NODES + 1
     cluster.peer_ports.append(free_port())
-    node = MetastoreNode(directory, leader.binary, new_id, cluster.peer_ports)
+    node = MetastoreNode(directory, leader.binary, new_id, cluster.peer_ports, ["--join"])
     node.data = "catchup"
-    node.extra = ["--join"]
     cluster.nodes.append(node)
     with leader.request("POST", f"/{new_id}",
                         f"http://127.0.0.1:{cluster.peer_ports[-1]}".encode()) as response:
@@ -294,7 +200,6 @@ GOALS = {
                                      lambda m, e, y: e is None or m >= 6 * e),
     "3 nodes: PUT/s through a follower": ("/s", None, ">= 3 x etcd",
                                           lambda m, e, y: e is None or m >= 3 * e),
-    "3 nodes: gRPC Put/s, 8 x 8 calls": times_etcd(4),
     "recovery from kill -9 of the leader": ("ms", None, "<= etcd",
                                          lambda m, e, y: e is None or m <= e),
     "recovery from kill -9 of its raftd": ("ms", None, "< 300 ms", at_most(300)),

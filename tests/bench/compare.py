@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
 """Compares the performance of two builds of metastore.
 
-    compare.py BEFORE/metastore AFTER/metastore [--rounds N] [--seconds S] [-- options of the nodes]
+    compare.py BEFORE/metastore AFTER/metastore [--parts LIST] [--rounds N] [--seconds S] [-- options of the nodes]
 
-The measurements are those of the benchmark's "throughput" part. A machine's speed can drift by more
-than the difference between two builds. Each measurement therefore alternates between the builds,
-and the result is the median of the ratios, with its 95% confidence interval.
+The parts are those of the comparison with etcd (see comparison.py), and "rest" for the REST API.
+The load generators are taken from the directory of the second build, or from --build.
+
+A machine's speed can drift by more than the difference between two builds. Each measurement
+therefore alternates between the builds, and the result is the median of the ratios, with its 95%
+confidence interval. The interval needs at least 6 rounds.
 
 A virtual machine is paused when it exceeds its CPU quota. The busier build is paused more often,
 and the pauses dominate its p99 latency. The last line of output shows this steal time. Run under
@@ -20,12 +23,12 @@ import tempfile
 
 sys.dont_write_bytecode = True  # do not write __pycache__ into the source tree
 
-from report import Results, machine, number
-from servers import Metastore, running
+import comparison
+from report import Results, machine, number, print_columns
 from single import wrk
 
 # The nodes are restarted periodically, because the layout of memory and files affects their speed.
-ROUNDS_PER_START = 5
+ROUNDS_PER_START = 6
 
 
 def steal_ms():
@@ -34,30 +37,19 @@ def steal_ms():
         return int(stat.readline().split()[8]) * 1000 // os.sysconf("SC_CLK_TCK")
 
 
-def measure(results, stolen, servers, seconds):
-    for kind in ("put", "get"):
+def rest(results, directory, args):
+    with comparison.started(directory, args) as servers:
         for server in servers:
-            before_ms = steal_ms()
-            rate, _, p99 = wrk(server, kind, 64, seconds)
-            stolen[server.name] += steal_ms() - before_ms
-            results.add(f"{kind.upper()}/s, 64 connections", server.name, rate)
-            results.add(f"{kind.upper()} p99 in us, 64 connections", server.name, p99)
-        for server in servers:
-            _, p50, _ = wrk(server, kind, 1, 1)
-            results.add(f"{kind.upper()} p50 in us, 1 connection", server.name, p50)
+            wrk(server, "put", 64, 3)  # create the keys and warm up
+        for server in comparison.interleaved(servers, args.rounds):
+            for kind in ("put", "get"):
+                rate, _, p99 = wrk(server, kind, 64, args.seconds)
+                results.add(f"{kind.upper()}/s, 64 connections", server.name, rate)
+                results.add(f"{kind.upper()} p99 in us, 64 connections", server.name, p99)
+                results.add(f"{kind.upper()} p50 in us, 1 connection", server.name, wrk(server, kind, 1, 1)[1])
 
 
-def run_rounds(results, stolen, args, rounds):
-    # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
-    with tempfile.TemporaryDirectory(prefix="bench-data-", dir=os.path.dirname(args.after)) as where:
-        servers = [Metastore(where, binary, args.options) for binary in (args.before, args.after)]
-        servers[0].name, servers[1].name = "before", "after"
-        with running(servers):
-            for server in servers:
-                wrk(server, "put", 64, 3)  # create the keys and warm up
-            for count in rounds:
-                print(f"\r  round {count + 1} of {args.rounds}", end="", file=sys.stderr, flush=True)
-                measure(results, stolen, servers if count % 2 == 0 else servers[::-1], args.seconds)
+PARTS = {**comparison.PARTS, "rest": rest}
 
 
 def interval(values):
@@ -69,13 +61,13 @@ def interval(values):
 
 
 def print_table(results):
-    print(f"{'metric':30}{'before':>9}{'after':>9}{'ratio':>7}  95% interval")
+    lines = [["metric", "before", "after", "ratio", "95% interval"]]
     for metric, samples in results.samples.items():
         ratios = [after / before for before, after in zip(samples["before"], samples["after"])]
         bounds = interval(ratios)
-        print(f"{metric:30}{number(results.median(metric, 'before')):>9}"
-              f"{number(results.median(metric, 'after')):>9}{statistics.median(ratios):7.3f}  "
-              + (f"{bounds[0]:.3f} to {bounds[1]:.3f}" if bounds else "-"))
+        lines.append([metric, number(results.median(metric, "before")), number(results.median(metric, "after")),
+                      f"{statistics.median(ratios):.3f}", f"{bounds[0]:.3f} to {bounds[1]:.3f}" if bounds else "-"])
+    print_columns(lines, left=(0,))
 
 
 def main():
@@ -83,18 +75,27 @@ def main():
     parser.add_argument("before", type=os.path.abspath)
     parser.add_argument("after", type=os.path.abspath)
     parser.add_argument("options", nargs="*", help="options passed to both nodes")
+    parser.add_argument("--parts", default="put,put1", help="comma-separated subset of " + ",".join(PARTS))
+    parser.add_argument("--build", type=os.path.abspath, help="build directory that has the load generators")
     parser.add_argument("--rounds", type=int, default=30)
-    parser.add_argument("--seconds", type=int, default=1, help="duration of each 64-connection run")
+    parser.add_argument("--seconds", type=int, default=1, help="duration of each measurement")
+    parser.add_argument("--keys", type=int, default=100000, help="number of keys for the part list")
     args = parser.parse_intermixed_args()
-    if args.rounds < 1 or args.seconds < 1:
-        parser.error("--rounds and --seconds must be positive")
+    if not set(args.parts.split(",")) <= set(PARTS) or min(args.rounds, args.seconds, args.keys) < 1:
+        parser.error("unknown part, or a number that is not positive")
+    args.build = args.build or os.path.dirname(args.after)
+    args.contenders = {"before": (args.before, args.options), "after": (args.after, args.options)}
     print(f"{machine()}; {args.rounds} rounds", flush=True)
-    results, stolen = Results(), {"before": 0, "after": 0}
-    for first in range(0, args.rounds, ROUNDS_PER_START):
-        run_rounds(results, stolen, args, range(first, min(first + ROUNDS_PER_START, args.rounds)))
-    print(file=sys.stderr)
+    results, rounds, first_steal_ms = Results(), args.rounds, steal_ms()
+    for name in args.parts.split(","):
+        for first in range(0, rounds, ROUNDS_PER_START):
+            print(f"  {name}: round {first + 1} of {rounds}", file=sys.stderr, flush=True)
+            args.rounds = min(ROUNDS_PER_START, rounds - first)
+            # The data goes into the build directory, because /tmp may be a tmpfs instead of a real disk.
+            with tempfile.TemporaryDirectory(prefix="bench-data-", dir=args.build) as directory:
+                PARTS[name](results, directory, args)
     print_table(results)
-    print(f"{'total steal time in ms':30}{stolen['before']:9,}{stolen['after']:9,}")
+    print(f"total steal time: {steal_ms() - first_steal_ms:,} ms")
 
 
 if __name__ == "__main__":

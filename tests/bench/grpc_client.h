@@ -1,6 +1,6 @@
 /*
- * Minimal gRPC client for the stream benchmarks. It multiplexes many calls over a few connections.
- * Any error exits the program with status 1.
+ * Minimal gRPC client for the load generators. It multiplexes many calls over a few connections.
+ * Any error, including a gRPC status other than OK, exits the program with status 1.
  */
 #ifndef METASTORE_TESTS_BENCH_GRPC_CLIENT_H
 #define METASTORE_TESTS_BENCH_GRPC_CLIENT_H
@@ -12,11 +12,13 @@
 #include <string.h>
 
 #include "common/be.h"
+#include "common/clock.h"
 #include "common/v3/proto.h"
 #include "tests/bench/client.h"
 
 enum {
-    GRPC_CONNECTIONS = 11,
+    GRPC_CONNECTIONS_MAX = 64,
+    GRPC_TIMEOUT_S = 60,
     GRPC_FRAME_BYTES = 5,
     GRPC_WINDOW_BYTES = 4 << 20
 };
@@ -24,6 +26,7 @@ enum {
 struct grpc_bytes {
     uint8_t *data;
     size_t len_bytes;
+    size_t capacity_bytes;
 };
 
 /* One gRPC call. The struct is freed automatically when the call's HTTP/2 stream closes. */
@@ -32,12 +35,17 @@ struct grpc_call {
     void (*on_response)(struct grpc_call *call, const void *response);
     nghttp2_session *session;
     int32_t id;
+    uint64_t tag;            /* For the caller's use. */
+    struct ms_instant began; /* For the caller's use. */
+    bool responded;
+    size_t sent_bytes; /* The part of `out` that nghttp2 has taken. */
     struct grpc_bytes out;
     struct grpc_bytes in;
 };
 
-static struct pollfd grpc_sockets[GRPC_CONNECTIONS];
-static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS];
+static struct pollfd grpc_sockets[GRPC_CONNECTIONS_MAX];
+static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS_MAX];
+static size_t grpc_connections;
 
 /* Exits with an error message if the condition `holds` is false. */
 static inline void grpc_require(bool holds, const char *what)
@@ -50,8 +58,11 @@ static inline void grpc_require(bool holds, const char *what)
 /* Extends the buffer by more_bytes and returns a pointer to the new space. */
 static inline uint8_t *grpc_grow(struct grpc_bytes *bytes, size_t more_bytes)
 {
-    bytes->data = realloc(bytes->data, bytes->len_bytes + more_bytes + 1);
-    grpc_require(bytes->data != NULL, "an allocation");
+    if (bytes->len_bytes + more_bytes >= bytes->capacity_bytes) {
+        bytes->capacity_bytes = 2 * bytes->len_bytes + more_bytes + 1;
+        bytes->data = realloc(bytes->data, bytes->capacity_bytes);
+        grpc_require(bytes->data != NULL, "an allocation");
+    }
     bytes->len_bytes += more_bytes;
     return bytes->data + bytes->len_bytes - more_bytes;
 }
@@ -69,17 +80,20 @@ static inline ssize_t grpc_on_read_source(nghttp2_session *session, int32_t id, 
                                           nghttp2_data_source *source, void *ctx)
 {
     struct grpc_call *call = source->ptr;
-    const size_t len_bytes =
-        call->out.len_bytes < capacity_bytes ? call->out.len_bytes : capacity_bytes;
+    const size_t left_bytes = call->out.len_bytes - call->sent_bytes;
+    const size_t len_bytes = left_bytes < capacity_bytes ? left_bytes : capacity_bytes;
 
     (void)session, (void)id, (void)ctx;
     if (len_bytes == 0) {
         return NGHTTP2_ERR_DEFERRED;
     }
-    memcpy(buf, call->out.data, len_bytes);
-    grpc_consume(&call->out, len_bytes);
-    if (call->out.len_bytes == 0 && call->kind->streams != V3_STREAMS_BOTH) {
-        *flags |= NGHTTP2_DATA_FLAG_EOF;
+    memcpy(buf, call->out.data + call->sent_bytes, len_bytes);
+    call->sent_bytes += len_bytes;
+    if (len_bytes == left_bytes) {
+        call->out.len_bytes = call->sent_bytes = 0;
+        if (call->kind->streams != V3_STREAMS_BOTH) {
+            *flags |= NGHTTP2_DATA_FLAG_EOF;
+        }
     }
     return (ssize_t)len_bytes;
 }
@@ -95,6 +109,7 @@ static inline void grpc_handle_response(struct grpc_call *call, struct v3_span t
     response = v3_arena_alloc(&arena, type->struct_bytes);
     grpc_require(response != NULL && v3_proto.decode(type, &text, &arena, response, NULL) == MS_OK,
                  "decoding a response");
+    call->responded = true;
     call->on_response(call, response);
     v3_arena_fini(&arena);
 }
@@ -122,6 +137,21 @@ static inline int grpc_on_data(nghttp2_session *session, uint8_t flags, int32_t 
     return 0;
 }
 
+/* nghttp2 callback that fails the benchmark if a call returns an error status. */
+static inline int grpc_on_header(nghttp2_session *session, const nghttp2_frame *frame,
+                                 const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                                 size_t value_bytes, uint8_t flags, void *ctx)
+{
+    (void)name_bytes, (void)value_bytes, (void)flags, (void)ctx;
+    if (strcmp((const char *)name, "grpc-status") == 0 && strcmp((const char *)value, "0") != 0) {
+        const struct grpc_call *call =
+            nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+
+        errx(1, "%s returned gRPC status %s", call->kind->grpc_path, (const char *)value);
+    }
+    return 0;
+}
+
 /*
  * nghttp2 callback that frees a finished call. The benchmark fails if a streaming call ends, or if
  * a unary call ends without a response.
@@ -131,7 +161,7 @@ static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t c
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
 
     (void)code, (void)ctx;
-    grpc_require(call->kind->streams == V3_STREAMS_NOTHING && call->in.data != NULL,
+    grpc_require(call->kind->streams == V3_STREAMS_NOTHING && call->responded,
                  call->kind->grpc_path);
     free(call->in.data);
     free(call->out.data);
@@ -139,16 +169,19 @@ static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t c
     return 0;
 }
 
-/* Opens GRPC_CONNECTIONS connections to a port on 127.0.0.1. */
-static inline void grpc_connect(uint16_t port)
+/* Opens `count` connections to a port on 127.0.0.1. */
+static inline void grpc_connect(uint16_t port, size_t count)
 {
     const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPC_WINDOW_BYTES};
     nghttp2_session_callbacks *callbacks;
 
+    grpc_require(count <= GRPC_CONNECTIONS_MAX, "opening so many connections");
+    grpc_connections = count;
     grpc_require(nghttp2_session_callbacks_new(&callbacks) == 0, "an allocation");
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, grpc_on_data);
+    nghttp2_session_callbacks_set_on_header_callback(callbacks, grpc_on_header);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, grpc_on_close);
-    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+    for (size_t i = 0; i < grpc_connections; i++) {
         nghttp2_session **session = &grpc_sessions[i];
 
         grpc_sockets[i] = (struct pollfd){.fd = client_connect(port), .events = POLLIN};
@@ -205,13 +238,19 @@ static inline void grpc_send(struct grpc_call *call, const void *request)
     (void)nghttp2_session_resume_data(call->session, call->id);
 }
 
-/* Sends all queued data, then waits up to wait_ms for incoming data and handles it. */
-static inline void grpc_poll(int wait_ms)
+/*
+ * Sends all queued data, then waits up to wait_ns for incoming data and handles it. Returns false
+ * if no data arrived.
+ */
+static inline bool grpc_poll(uint64_t wait_ns)
 {
+    const struct timespec wait = {.tv_sec = (time_t)(wait_ns / 1000000000),
+                                  .tv_nsec = (long)(wait_ns % 1000000000)};
     static uint8_t in[1 << 18];
     static struct grpc_bytes out;
+    int ready;
 
-    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+    for (size_t i = 0; i < grpc_connections; i++) {
         const uint8_t *frame;
         ssize_t len_bytes;
 
@@ -223,8 +262,9 @@ static inline void grpc_poll(int wait_ms)
                                                (ssize_t)out.len_bytes,
                      "sending");
     }
-    grpc_require(poll(grpc_sockets, GRPC_CONNECTIONS, wait_ms) >= 0, "waiting");
-    for (size_t i = 0; i < GRPC_CONNECTIONS; i++) {
+    ready = ppoll(grpc_sockets, grpc_connections, &wait, NULL);
+    grpc_require(ready >= 0, "waiting");
+    for (size_t i = 0; i < grpc_connections; i++) {
         if (grpc_sockets[i].revents != 0) {
             const ssize_t got = recv(grpc_sockets[i].fd, in, sizeof(in), 0);
 
@@ -233,6 +273,13 @@ static inline void grpc_poll(int wait_ms)
                          "receiving");
         }
     }
+    return ready > 0;
+}
+
+/* Like grpc_poll(), but waits until data arrives. Fails after GRPC_TIMEOUT_S. */
+static inline void grpc_wait(void)
+{
+    grpc_require(grpc_poll(GRPC_TIMEOUT_S * UINT64_C(1000000000)), "waiting for a response");
 }
 
 #endif

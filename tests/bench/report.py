@@ -69,10 +69,15 @@ def print_table(rows):
             number(r["baseline_ratio"]),
             f"+-{r['spread_percent']:.0f}%" if r["spread_percent"] is not None else "-",
             r["goal"], {True: "met", False: "MISSED", None: ""}[r["met"]]])
-    widths = [max(len(line[i]) for line in lines) for i in range(len(header))]
+    print_columns(lines, left=(0, 7))
+
+
+def print_columns(lines, left):
+    """Prints lines of cells. The columns whose numbers are in `left` are aligned to the left."""
+    widths = [max(map(len, column)) for column in zip(*lines)]
     for line in lines:
-        print("  ".join(cell.ljust(width) if i in (0, 7) else cell.rjust(width)
-                        for i, (cell, width) in enumerate(zip(line, widths))).rstrip())
+        print("  ".join(cell.ljust(width) if i in left else cell.rjust(width)
+                        for i, (cell, width) in enumerate(zip(line, widths))).rstrip(), flush=True)
 
 
 def write_chart(rows, path, subtitle):

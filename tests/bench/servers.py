@@ -1,6 +1,7 @@
-"""Starts and stops the servers under test: metastore, etcd and a bare libh2o handler."""
+"""Starts and stops the servers under test: metastore, etcd, their clusters, and a bare libh2o handler."""
 import base64
 import contextlib
+import ctypes
 import json
 import os
 import re
@@ -16,6 +17,24 @@ import urllib.error
 import urllib.request
 
 START_DEADLINE_S = 60
+NODES = 3
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+
+# The etcd to compare with, or None. `make bench` downloads the default.
+ETCD = shutil.which(os.environ.get("ETCD") or os.path.join(TOP, "build/etcd-reference/etcd"))
+
+
+def etcd_version():
+    """Returns the version of ETCD, or None if there is no etcd."""
+    return subprocess.check_output([ETCD, "--version"], text=True).split()[2] if ETCD else None
+
+
+def cpu_ns_of(pid):
+    """Returns the processor time of all threads of a process, including those that have ended."""
+    clock = ctypes.c_int()
+    if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, f"cannot read the processor time of process {pid}: {os.strerror(error)}")
+    return time.clock_gettime_ns(clock.value)
 
 
 def free_port():
@@ -127,17 +146,28 @@ class Server:
         return os.path.join(self.dir, self.name + ".log")
 
     def pids(self):
-        """Returns the pids of the server and its children."""
-        found = [self.process.pid]
+        """Returns the pids of the server and of all its descendants."""
+        children = {}
         for pid in filter(str.isdigit, os.listdir("/proc")):
             try:
                 with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as f:
                     parent = int(f.read().rsplit(")", 1)[1].split()[1])
             except OSError:
                 continue
-            if parent == self.process.pid:
-                found.append(int(pid))
+            children.setdefault(parent, []).append(int(pid))
+        found = [self.process.pid]
+        for pid in found:
+            found += children.get(pid, [])
         return found
+
+    def leader(self):
+        """Returns the server itself, so that it can be used in place of a Cluster."""
+        return self
+
+    def metric(self, name):
+        with self.request("GET", "/metrics") as response:
+            text = response.read().decode()
+        return float(re.search(rf"^{name} (\S+)$", text, re.M).group(1))
 
     def pss_mb(self):
         return sum(map(pss_mb_of, self.pids()))
@@ -164,15 +194,10 @@ class Metastore(Server):
 
     def serves(self):
         try:
-            with self.request("PUT", "/bench/ready", b"x") as response:
+            with self.request("PUT", "/probe/ready", b"x") as response:
                 return response.status == 204
         except urllib.error.HTTPError:
             return False
-
-    def metric(self, name):
-        with self.request("GET", "/metrics") as response:
-            text = response.read().decode()
-        return float(re.search(rf"^{name} (\S+)$", text, re.M).group(1))
 
     def worker(self, name):
         for pid in self.pids():
@@ -195,15 +220,22 @@ class Etcd(Server):
     name = "etcd"
     put, get = "etcd-put", "etcd-get"
 
+    def __init__(self, directory, options=()):
+        super().__init__(directory)
+        self.options = list(options)
+        self.node_id, self.peer_ports = 1, [free_port()]
+
     def command(self):
-        peer = free_port()
-        return ["etcd", "--name", "bench", "--data-dir", self.data_dir(),
-                "--log-level", "error", "--enable-v2=false",
-                "--listen-client-urls", f"http://127.0.0.1:{self.port}",
-                "--advertise-client-urls", f"http://127.0.0.1:{self.port}",
-                "--listen-peer-urls", f"http://127.0.0.1:{peer}",
-                "--initial-advertise-peer-urls", f"http://127.0.0.1:{peer}",
-                "--initial-cluster", f"bench=http://127.0.0.1:{peer}"]
+        """Uses etcd's defaults, except that the quota is the largest that etcd recommends."""
+        client = f"http://127.0.0.1:{self.port}"
+        peers = [f"http://127.0.0.1:{port}" for port in self.peer_ports]
+        peer = peers[self.node_id - 1]
+        return [ETCD or "etcd", "--name", f"n{self.node_id}", "--data-dir", self.data_dir(),
+                "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30),
+                "--listen-client-urls", client, "--advertise-client-urls", client,
+                "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                "--initial-cluster", ",".join(f"n{i + 1}={url}" for i, url in enumerate(peers)),
+                *self.options]
 
     def serves(self):
         body = json.dumps({"key": base64.b64encode(b"ready").decode(),
@@ -229,3 +261,86 @@ class BareH2o(Server):
     def serves(self):
         with self.request("GET", "/bench/000000001") as response:
             return response.status == 200
+
+
+class MetastoreNode(Metastore):
+    """One member of a metastore cluster. All members share the list peer_ports."""
+
+    def __init__(self, directory, binary, node_id, peer_ports, options=()):
+        super().__init__(directory, binary, options)
+        self.node_id, self.peer_ports = node_id, peer_ports
+
+    def command(self):
+        urls = ",".join(f"http://127.0.0.1:{port}" for port in self.peer_ports)
+        return super().command() + ["--id", str(self.node_id), "--cluster", urls]
+
+    def log_path(self):
+        return os.path.join(self.dir, f"{self.name}-{self.node_id}.log")
+
+    def status(self):
+        ctl = os.path.join(os.path.dirname(self.binary), "metastorectl")
+        socket_path = os.path.join(self.data_dir(), str(self.node_id), "admin.sock")
+        out = subprocess.run([ctl, "-S", socket_path, "--json", "status"], capture_output=True,
+                             text=True, check=True).stdout
+        return json.loads(out)["node"]
+
+    def is_leader(self):
+        return self.status()["state"] == "leader"
+
+
+class EtcdNode(Etcd):
+    """One member of an etcd cluster."""
+
+    def __init__(self, directory, node_id, peer_ports):
+        super().__init__(directory)
+        self.node_id, self.peer_ports = node_id, peer_ports
+
+    def data_dir(self):
+        return super().data_dir() + f"-{self.node_id}"
+
+    def log_path(self):
+        return os.path.join(self.dir, f"{self.name}-{self.node_id}.log")
+
+    def is_leader(self):
+        with self.request("POST", "/v3/maintenance/status", b"{}") as response:
+            status = json.load(response)
+        return status["leader"] == status["header"]["member_id"]
+
+
+class Cluster:
+    """A cluster of metastore or etcd nodes that are started and stopped together."""
+
+    def __init__(self, name, make_node):
+        peer_ports = [free_port() for _ in range(NODES)]
+        self.name = name
+        self.nodes = [make_node(i + 1, peer_ports) for i in range(NODES)]
+        self.peer_ports = peer_ports
+        for node in self.nodes:
+            node.name = name
+
+    def pids(self):
+        return [pid for node in self.nodes for pid in node.pids()]
+
+    def start(self, data="data"):
+        for node in self.nodes:
+            node.data = data
+            node.launch()
+        for node in self.nodes:
+            node.wait_served()
+
+    def leader(self):
+        """Returns the leader. Polls, because that works for both metastore and etcd."""
+        deadline = time.monotonic() + START_DEADLINE_S
+        while time.monotonic() < deadline:
+            for node in self.nodes:
+                try:
+                    if node.process is not None and node.is_leader():
+                        return node
+                except (OSError, subprocess.CalledProcessError, urllib.error.URLError):
+                    pass
+            time.sleep(0.01)
+        sys.exit(f"bench: no leader among the nodes of {self.name}")
+
+    def clean(self):
+        for node in self.nodes:
+            node.clean()

@@ -1,4 +1,4 @@
-"""Benchmarks of one node: throughput, latency, memory use and recovery time."""
+"""Benchmarks of one node over HTTP: throughput, latency, size and recovery time."""
 import json
 import os
 import re
@@ -60,16 +60,6 @@ def measure_server(results, server, seconds):
     results.add("GET p50, 1 connection", server.name, p50)
 
 
-def memory(results, servers, _args):
-    for server in servers[:2]:
-        if server is None:
-            continue
-        server.start()
-        time.sleep(3)  # let the server settle after startup
-        results.add("idle PSS", server.name, server.pss_mb())
-        server.stop()
-
-
 def put_until_acknowledged(server):
     """Sends one PUT on a new connection, and returns the time until the response in ms."""
     started = time.monotonic()
@@ -96,11 +86,10 @@ def million(results, servers, args):
         results.add("recovery from kill -9 of storaged", "metastore", put_until_acknowledged(metastore))
     results.add("PSS after loading", "metastore", metastore.pss_mb())
     metastore.stop()
+    measure_starts(results, metastore, args)
 
 
-def start(results, servers, args):
-    """Measures startup time with the data that the "million" part wrote, or else with an empty store."""
-    metastore = servers[0]
+def measure_starts(results, metastore, args):
     for _ in range(min(args.rounds, 3)):
         started = time.monotonic()
         metastore.start()
@@ -124,7 +113,6 @@ GOALS = {
                               and (y is None or m >= 0.7 * y)),
     "GET p99, 64 connections": ("us", "bare h2o", "", None),
     "GET p50, 1 connection": ("us", "bare h2o", "", None),
-    "idle PSS": ("MB", None, "< 40 MB", lambda m, e, y: m < 40),
     "load PUT/s, distinct keys": ("/s", None, "", None),
     "memory engine / raw bytes": ("x", None, "<= 2.2", lambda m, e, y: m <= 2.2),
     "PSS after loading": ("MB", None, "", None),
@@ -133,4 +121,4 @@ GOALS = {
     "start after a power failure": ("ms", None, "< 3000 ms", lambda m, e, y: m < 3000),
 }
 
-PARTS = {"throughput": throughput, "memory": memory, "million": million, "start": start}
+PARTS = {"throughput": throughput, "million": million}

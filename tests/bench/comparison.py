@@ -1,0 +1,219 @@
+"""The comparison with etcd. Every server receives the same gRPC requests.
+
+deploy/docs/benchmarks.md describes the workloads. A part takes its servers from args.contenders,
+which maps a name to the program and the options of a metastore node, or to None for etcd.
+"""
+import contextlib
+import dataclasses
+import os
+import tempfile
+import time
+
+from generators import GO_CLIENT, Run, cpu_ns_when_idle, measure
+from servers import Cluster, Etcd, EtcdNode, Metastore, MetastoreNode
+
+KEYS = 10000
+LEASES = 10000
+LIST_VALUE_BYTES = 500
+SLOW_LIST_S = 10  # A list that takes longer is not repeated.
+SNAPSHOT_ENTRIES = 10000  # The default of metastore, of etcd 3.6 and of kubeadm.
+MAINTENANCE_DEADLINE_S = 120
+
+
+@dataclasses.dataclass
+class Workload:
+    """The figures to report for a workload, and the goal for each.
+
+    A goal is the factor by which metastore should be better than etcd. It is a number, a pair of
+    numbers for the memory engine and RocksDB, or None. tables.py describes the figures.
+    """
+    title: str
+    figures: dict
+
+
+def busy(title, throughput=None, cpu=None):
+    return Workload(title, {"per_second": throughput, "server_cpu_us": cpu, "client_cpu_us": None})
+
+
+def alone(title, latency=None):
+    return Workload(title, {"p50_us": latency, "p99_us": None, "server_cpu_us": None, "client_cpu_us": None})
+
+
+def listing(title, time_taken=None):
+    return Workload(title, {"seconds": time_taken, "first_us": None, "server_cpu_us": None, "client_cpu_us": None})
+
+
+def paced(title):
+    return Workload(title, {"p999_us": 3, "p50_us": None, "offered": None, "server_cpu_us": None,
+                            "client_cpu_us": None})
+
+
+# In a title, {keys} is the value of --keys.
+WORKLOADS = {
+    "put": busy("Put, 64 in flight", 4, 5),
+    "put3": busy("Put, 64 in flight, three nodes", 4, 5),
+    "kubernetes": busy("Kubernetes' write, 64 in flight", 3, 4),
+    "range": busy("Range of one key, 640 in flight", (6, 4), (10, 6)),
+    "put1": alone("Put, one client", 2),
+    "list": listing("List of {keys:,} keys, pages of 500", 20),
+    "watchers": busy("Events for 1,000 watchers of one key", 5),
+    "maintenance": paced("Put during maintenance, half of each server's maximum"),
+    "maintenance-equal": paced("Put during maintenance, half of the slowest server's maximum"),
+    "go-put": busy("Put, 64 in flight"),
+    "go-kubernetes": busy("Kubernetes' write, 64 in flight"),
+    "go-range": busy("Range of one key, 64 in flight"),
+    "go-put1": alone("Put, one client"),
+    "range1": alone("Range of one key, one client"),
+    "serializable1": alone("Serializable Range of one key, one client"),
+    "uncached": busy("Serializable Range of one key in {keys:,}, 64 in flight"),
+    "list-large-pages": listing("List of {keys:,} keys, pages of 10,000"),
+    "fill": busy("Writing {keys:,} keys in transactions"),
+    "large-put": busy("Put of 1 MB, 4 in flight"),
+    "large-range": busy("Range of 1 MB, 4 in flight"),
+    "renew": busy("Lease renewals, 1,024 in flight, three nodes"),
+    "renew1": Workload("Lease renewals, one client, three nodes",
+                       dict.fromkeys(["per_second", "server_cpu_us", "client_cpu_us"])),
+    "empty": Workload("Empty node", dict.fromkeys(["start_ms", "memory_mb"])),
+    "loaded": Workload("Node with {keys:,} keys", dict.fromkeys(["start_ms", "memory_mb", "disk_mb"])),
+}
+
+
+def record(results, name, server, result):
+    for figure in WORKLOADS[name].figures.keys() & result.keys():
+        results.add(f"{name}: {figure}", server.name, result[figure])
+
+
+def make_server(directory, name, contender, clustered):
+    if contender is None:
+        server = Cluster(name, lambda i, ports: EtcdNode(directory, i, ports)) if clustered else Etcd(directory)
+    elif clustered:
+        server = Cluster(name, lambda i, ports: MetastoreNode(directory, contender[0], i, ports, contender[1]))
+    else:
+        server = Metastore(directory, *contender)
+    server.name = name
+    return server
+
+
+@contextlib.contextmanager
+def created(directory, args, clustered=False):
+    """Yields a server for each contender. On exit, kills the servers and deletes their data."""
+    with tempfile.TemporaryDirectory(dir=directory) as where, contextlib.ExitStack() as cleanup:
+        servers = []
+        for name, contender in args.contenders.items():
+            servers.append(make_server(where, name, contender, clustered))
+            cleanup.callback(servers[-1].clean)
+        yield servers
+
+
+@contextlib.contextmanager
+def started(directory, args, clustered=False):
+    with created(directory, args, clustered) as servers:
+        for server in servers:
+            server.start()
+        yield servers
+
+
+def interleaved(servers, rounds):
+    """Yields each server once per round. The server that goes first changes in every round."""
+    for number in range(rounds):
+        first = number % len(servers)
+        yield from servers[first:] + servers[:first]
+
+
+def fill(server, args, keys, value_bytes):
+    return measure(server, args, "fill", keys=keys, value_bytes=value_bytes, calls=8)
+
+
+def closed_loops(runs, keys=KEYS, value_bytes=128, clustered=False, brief=False):
+    """Returns a part. `runs` maps names in WORKLOADS to the arguments of the load generator."""
+
+    def part(results, directory, args):
+        seconds = (args.seconds + 1) // 2 if brief else args.seconds
+        with started(directory, args, clustered) as servers:
+            for server in servers:
+                fill(server, args, keys, value_bytes)
+                if any(options["workload"] == "renew" for options in runs.values()):
+                    measure(server, args, "grant", leases=LEASES, first=1, ttl=3600, calls=256)
+            for name, options in runs.items():
+                for server in interleaved(servers, args.rounds):
+                    record(results, name, server,
+                           measure(server, args, keys=keys, value_bytes=value_bytes, seconds=seconds, **options))
+
+    return part
+
+
+def load(workload, connections=1, calls=1, **options):
+    return {"workload": workload, "connections": connections, "calls": calls, **options}
+
+
+def go_client(results, directory, args):
+    """Like kube-apiserver, the Go client sends all calls on one connection."""
+    closed_loops({"go-put": load("put", 1, 64, client=GO_CLIENT),
+                  "go-range": load("range", 1, 64, client=GO_CLIENT),
+                  "go-put1": load("put", client=GO_CLIENT)}, brief=True)(results, directory, args)
+    closed_loops({"go-kubernetes": load("kubernetes", 1, 64, client=GO_CLIENT)},
+                 value_bytes=2000, brief=True)(results, directory, args)
+
+
+# ---- size and start time ---------------------------------------------------------------------
+
+
+def timed_start(server):
+    """Starts the server, and returns the time until it has acknowledged a write."""
+    began = time.monotonic()
+    server.start()
+    return {"start_ms": (time.monotonic() - began) * 1000}
+
+
+def disk_mb(server):
+    return sum(os.stat(os.path.join(path, name)).st_blocks * 512
+               for path, _, names in os.walk(server.data_dir()) for name in names) / 2 ** 20
+
+
+def empty(results, directory, args):
+    for _ in range(args.rounds):
+        with created(directory, args) as servers:
+            for server in servers:
+                record(results, "empty", server, timed_start(server))
+                cpu_ns_when_idle(server.pids())
+                record(results, "empty", server, {"memory_mb": server.pss_mb()})
+
+
+def many_keys(results, directory, args):
+    """Loads the keys once, and runs all workloads that need them."""
+    data = {"keys": args.keys, "value_bytes": LIST_VALUE_BYTES}
+    with started(directory, args) as servers:
+        for server in servers:
+            record(results, "fill", server, fill(server, args, **data))
+        for name, page in (("list-large-pages", 10000), ("list", 500)):
+            for server in interleaved(servers, args.rounds):
+                if (results.median(f"{name}: seconds", server.name) or 0) < SLOW_LIST_S:
+                    fill(server, args, 1, LIST_VALUE_BYTES)  # a new revision, for which nothing is cached
+                    record(results, name, server, measure(server, args, "list", page=page, **data))
+        for server in interleaved(servers, args.rounds):
+            record(results, "uncached", server, measure(server, args, **load("range", 8, 64), serializable=1,
+                                                        seconds=(args.seconds + 1) // 2, **data))
+        for server in servers:
+            record(results, "loaded", server, {"memory_mb": server.pss_mb(), "disk_mb": disk_mb(server)})
+            server.kill()
+            if isinstance(server, Metastore):
+                server.lose_memory()
+            record(results, "loaded", server, timed_start(server))
+            server.kill()
+
+
+PARTS = {
+    "put": closed_loops({"put": load("put", 8, 64)}),
+    "put3": closed_loops({"put3": load("put", 8, 64)}, clustered=True),
+    "kubernetes": closed_loops({"kubernetes": load("kubernetes", 8, 64)}, value_bytes=2000),
+    "range": closed_loops({"range": load("range", 64, 640)}),
+    "put1": closed_loops({"put1": load("put")}),
+    "watchers": closed_loops({"watchers": load("fanout", 11, watches=1000)}),
+    "list": many_keys,
+    "range1": closed_loops({"range1": load("range"), "serializable1": load("range", serializable=1)}, brief=True),
+    "large": closed_loops({"large-range": load("range", 4, 4), "large-put": load("put", 4, 4)},
+                          keys=100, value_bytes=1000000, brief=True),
+    "renew": closed_loops({"renew": load("renew", calls=1024, leases=LEASES), "renew1": load("renew", leases=LEASES)},
+                          clustered=True, brief=True),
+    "empty": empty,
+}
