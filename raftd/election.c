@@ -5,12 +5,16 @@
 #include "raftd/election.h"
 
 #include "common/clock.h"
+#include "raftd/conf/membership.h"
 
 /*
  * Number of election timeouts during which a node keeps retrying an early campaign. An early
  * campaign starts without waiting for the election timeout (see election.h).
  */
 #define EARLY_TIMEOUTS 2u
+
+/* Number of ticks that a voter leaves to the voters with a higher priority for their retries. */
+#define PREFERRED_RETRY_TICKS 2u
 
 static void schedule_early_campaign(struct election *election, uint64_t delay_ms,
                                     struct ms_instant now)
@@ -69,23 +73,32 @@ void election_allow_retry(struct election *election)
 }
 
 /*
- * Returns the number of voters that campaign before this node when the leader is down. The
- * remaining voters then campaign one after another, in order of id. `peer` is the id of the leader.
+ * Returns the delay of this node's campaign when the leader, `peer`, is down. The remaining voters
+ * campaign one after another, in order of priority and then of id.
  */
-static uint64_t campaign_rank(const struct election *election, const struct ms_conf_state *conf,
-                              node_id peer)
+static uint64_t campaign_delay_ms(const struct election *election, const struct ms_conf_state *conf,
+                                  node_id peer)
 {
-    uint64_t rank = 0;
+    const struct ms_config *config = election->config;
+    const struct ms_conf_member *self = membership_find(conf, config->id);
+    const uint32_t own = self != NULL ? ms_placement_priority(&self->placement) : 0;
+    uint64_t ticks = 0;
+    bool has_higher = false;
 
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct ms_conf_member *member = &conf->members[i];
+        const uint32_t priority = ms_placement_priority(&member->placement);
 
-        if (member->id != peer && member->id < election->config->id &&
-            (member->flags & MS_CONF_VOTER) != 0) {
-            rank++;
+        if (member->id != peer && (member->flags & MS_CONF_VOTER) != 0) {
+            ticks += priority > own || (priority == own && member->id < config->id);
+            has_higher |= priority > own;
         }
     }
-    return rank;
+    if (has_higher && own == 0) {
+        return config->election_timeout_ms + (ticks - 1) * config->heartbeat_interval_ms;
+    }
+    /* The first attempt of a preferred voter fails if the others still see the leader as alive. */
+    return (ticks + (has_higher ? PREFERRED_RETRY_TICKS : 0)) * config->heartbeat_interval_ms;
 }
 
 /*
@@ -103,7 +116,6 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
                         struct ms_instant now)
 {
     const struct raft_basic_status *basic = election->basic;
-    const uint64_t tick_ms = election->config->heartbeat_interval_ms;
 
     election->early_due = true;
     if (basic->lead != peer || basic->state != RAFT_STATE_FOLLOWER || !basic->is_voter ||
@@ -111,7 +123,7 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
         admission_elections_disabled(election->admission, now)) {
         return false;
     }
-    schedule_early_campaign(election, campaign_rank(election, conf, peer) * tick_ms, now);
+    schedule_early_campaign(election, campaign_delay_ms(election, conf, peer), now);
     return true;
 }
 

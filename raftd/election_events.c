@@ -194,6 +194,7 @@ static void record_election(struct election_events *events, struct ms_instant no
     } else if (events->leader == 0 && !events->is_new_cluster) {
         change.cause = LEADER_CAUSE_UNKNOWN; /* The election may have preceded this start. */
     }
+    events->cause = change.cause;
     event = event_of(&change, basic->lead, basic->term);
     leader_change_explain(&change, why);
     ms_event_record(&event, "member %" PRIu64 " was elected leader in term %" PRIu64 "%s: %s",
@@ -237,7 +238,12 @@ static void track_transfer(struct election_events *events, struct ms_instant now
     if (transferee != events->transferee) {
         events->transferee = transferee;
         if (transferee != 0) {
-            announce(events, cause_of(events->transfer->reason, LEADER_CAUSE_OPERATOR), now);
+            const bool is_preferred = transferee == events->transfer->policy->target;
+
+            announce(events,
+                     cause_of(events->transfer->reason,
+                              is_preferred ? LEADER_CAUSE_PRIORITY : LEADER_CAUSE_OPERATOR),
+                     now);
         }
     }
 }

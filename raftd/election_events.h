@@ -23,6 +23,7 @@ struct election_events {
     node_id leader;
     raft_term term;
     bool is_new_cluster;
+    enum leader_cause cause; /* why that leader was elected */
 
     /* What this member observed of that leader. */
     struct ms_instant heard_at;

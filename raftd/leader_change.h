@@ -48,7 +48,8 @@
     X(REMOVAL,         "transfer_removal",      true,  "gave up leadership for its removal from the voters") \
     X(DISK_STALLED,    "transfer_disk_stalled", false, "gave up leadership because its disk writes had stalled") \
     X(DISK_FULL,       "transfer_disk_full",    false, "gave up leadership because its disk was full") \
-    X(DIVERGED,        "transfer_diverged",     false, "gave up leadership because its state had diverged")
+    X(DIVERGED,        "transfer_diverged",     false, "gave up leadership because its state had diverged") \
+    X(PRIORITY,        "transfer_priority",     true,  "transferred leadership to a member with a higher leader priority")
 /* clang-format on */
 
 enum leader_cause {

@@ -19,7 +19,7 @@
  */
 #define FULL_PAUSE_TIMEOUTS 10u
 
-static bool has_diverged(const struct leader_transfer *transfer, node_id id)
+bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id)
 {
     for (size_t i = 0; i < transfer->diverged_count; i++) {
         if (transfer->diverged[i] == id) {
@@ -29,9 +29,23 @@ static bool has_diverged(const struct leader_transfer *transfer, node_id id)
     return false;
 }
 
+static bool is_better(const struct leader_transfer *transfer,
+                      const struct raft_progress_status *member,
+                      const struct raft_progress_status *best)
+{
+    const uint32_t rank = leader_policy_rank(transfer->policy, member);
+    const uint32_t best_rank = leader_policy_rank(transfer->policy, best);
+
+    if (rank != best_rank) {
+        return rank > best_rank;
+    }
+    return member->match != best->match ? member->match > best->match
+                                        : member->recent_active && !best->recent_active;
+}
+
 /*
- * Returns the connected voter with the longest log, or 0 if there is none. The voter given in
- * last_choice is returned only if no other voter qualifies.
+ * Returns the best connected voter, or 0 if there is none. The voter given in last_choice is
+ * returned only if no other voter qualifies.
  */
 static node_id find_transferee(const struct leader_transfer *transfer,
                                const struct raft_status *status, node_id last_choice)
@@ -42,7 +56,7 @@ static node_id find_transferee(const struct leader_transfer *transfer,
         const struct raft_progress_status *member = &status->progress[i];
 
         if (member->id == transfer->config->id || member->is_learner ||
-            has_diverged(transfer, member->id) ||
+            leader_transfer_has_diverged(transfer, member->id) ||
             !peers_network_is_connected(transfer->network, member->id)) {
             continue;
         }
@@ -51,11 +65,8 @@ static node_id find_transferee(const struct leader_transfer *transfer,
                 transfer->disk->log->space_level) {
             continue; /* Skip a member that is at least as short of disk space as the leader. */
         }
-        if (best == NULL || best->id == last_choice) {
-            best = member;
-        } else if (member->id != last_choice && (member->match > best->match ||
-                                                 (member->match == best->match &&
-                                                  member->recent_active && !best->recent_active))) {
+        if (best == NULL || best->id == last_choice ||
+            (member->id != last_choice && is_better(transfer, member, best))) {
             best = member;
         }
     }
@@ -237,7 +248,7 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * The member service, which handles administrators' requests, started this transfer and
+         * An administrator's request or a higher leader priority started this transfer and
          * chose its target. Only resend MsgTimeoutNow to that target. If memory is exhausted, the
          * next tick tries again.
          */

@@ -5,9 +5,10 @@
  * out of disk space, or has had a stalled disk for an election timeout. A leader with a stalled
  * disk would not be replaced otherwise, because it still sends heartbeats.
  *
- * The leader asks the most up-to-date voter to campaign immediately. The request might be lost, or
- * the voter might first have to apply a membership change. The leader therefore repeats the
- * request, and then tries other voters.
+ * The leader asks the best voter to campaign immediately: the one with the highest rank
+ * (leader_policy_rank()), and then with the longest log. The request might be lost, or the voter
+ * might first have to apply a membership change. The leader therefore repeats the request, and then
+ * tries other voters.
  *
  * If the transfer has not finished after half an election timeout, the leader steps down. The
  * exception is a leader with a full disk, which remains leader so that it can serve reads.
@@ -16,6 +17,7 @@
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
 
 #include "raftd/disk_pressure.h"
+#include "raftd/leader_policy.h"
 
 /* The reason why this node is transferring leadership. */
 enum leader_transfer_reason {
@@ -42,6 +44,7 @@ struct leader_transfer {
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
     const struct disk_pressure *disk;
+    const struct leader_policy *policy;
 
     /*
      * is_quarantined is true if this node's state has diverged from the majority. `diverged` lists
@@ -88,6 +91,9 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
  */
 void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
                                     struct ms_instant now);
+
+/* Returns true if the last state check found that this member's state has diverged. */
+bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id);
 
 /* Returns true if this node is the leader and is not the only voter. */
 bool leader_transfer_is_possible(const struct leader_transfer *transfer);

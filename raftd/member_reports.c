@@ -120,11 +120,31 @@ void member_reports_tick(struct member_reports *reports, struct ms_instant now)
     }
 }
 
+/* Returns this node's report with the current round-trip times. */
+static struct ms_member_report own_report(const struct member_reports *reports)
+{
+    const struct peers_network *network = reports->network;
+    struct ms_member_report own = reports->own;
+
+    for (size_t i = 0; i < reports->count && own.round_trip_count < MS_ROUND_TRIPS_MAX; i++) {
+        const node_id peer = reports->members[i].id;
+        const uint64_t time_us = network->round_trip_us(network->peers, peer);
+
+        if (time_us != 0 && !member_reports_is_cut_off(reports, peer, reports->ticked_at)) {
+            own.round_trips[own.round_trip_count++] =
+                (struct ms_round_trip){.to = peer, .time_us = time_us};
+        }
+    }
+    return own;
+}
+
 void member_reports_set_own(struct member_reports *reports, const struct ms_member_report *own,
                             struct ms_instant now)
 {
-    const bool has_changed =
-        own->problems != reports->own.problems || own->is_leader != reports->own.is_leader;
+    const bool has_changed = own->problems != reports->own.problems ||
+                             own->is_leader != reports->own.is_leader ||
+                             own->is_unelectable != reports->own.is_unelectable;
+    struct ms_member_report sent;
     uint8_t bytes[REPORT_CODEC_BYTES_MAX];
     size_t len_bytes;
 
@@ -134,7 +154,8 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
     }
     reports->has_changed = true;
     reports->send_at = ms_clock_add_ms(now, interval_ms(reports));
-    len_bytes = report_codec_encode(own, bytes);
+    sent = own_report(reports);
+    len_bytes = report_codec_encode(&sent, bytes);
     for (size_t i = 0; i < reports->count; i++) {
         /* Ignore a failed send, because the next report supersedes this one. */
         (void)peers_network_send_control(reports->network, reports->members[i].id,
@@ -248,6 +269,40 @@ bool member_reports_is_cut_off(const struct member_reports *reports, node_id pee
     return reachability == MS_UNREACHABLE || reachability == MS_REACHABLE_ONE_WAY;
 }
 
+const struct ms_member_report *member_reports_of(const struct member_reports *reports, node_id id,
+                                                 struct ms_instant now)
+{
+    const size_t at = position_of(reports, id);
+
+    if (id == reports->self) {
+        return &reports->own;
+    }
+    if (at == reports->count || !has_report(reports, &reports->members[at], now) ||
+        reachability_of(reports, &reports->members[at], now) != MS_REACHABLE) {
+        return NULL;
+    }
+    return &reports->members[at].report;
+}
+
+bool member_reports_reaches_quorum(const struct member_reports *reports,
+                                   const struct ms_conf_state *conf, struct ms_instant now)
+{
+    uint32_t voters = 0;
+    uint32_t reached = 0;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const size_t at = position_of(reports, conf->members[i].id);
+
+        if ((conf->members[i].flags & MS_CONF_VOTER) != 0) {
+            voters++;
+            reached += at < reports->count
+                           ? reachability_of(reports, &reports->members[at], now) == MS_REACHABLE
+                           : conf->members[i].id == reports->self;
+        }
+    }
+    return reached > voters / 2;
+}
+
 static struct ms_member_health health_of(const struct member_reports *reports,
                                          const struct observed_member *member,
                                          struct ms_instant now)
@@ -271,7 +326,7 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
                                          .reachability = MS_REACHABLE,
                                          .has_report = 1,
                                          .lag = lag_of(&reports->own, known_commit(reports, now)),
-                                         .report = reports->own};
+                                         .report = own_report(reports)};
 
     for (uint32_t i = 0; i < status->member_count; i++) {
         struct ms_status_member *member = &status->members[i];

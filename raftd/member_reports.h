@@ -1,5 +1,6 @@
 /*
- * Tracks the health of all members, for the status commands and the metrics. Raft does not use it.
+ * Tracks the health of all members, for the status commands, the metrics and the choice of a
+ * leader.
  *
  * Every member sends a report about itself (raftd/member/report_codec.h) directly to every other
  * member, at an interval and whenever its problems change. No leader is involved, and a report is
@@ -68,6 +69,17 @@ void member_reports_lost(struct member_reports *reports, node_id peer);
 /* Returns true if a peer has been found to be unreachable in at least one direction. */
 bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
                                struct ms_instant now);
+
+/*
+ * Returns the current report of a member, which may be this node. Returns NULL if there is none, or
+ * if the member is not reachable in both directions.
+ */
+const struct ms_member_report *member_reports_of(const struct member_reports *reports, node_id id,
+                                                 struct ms_instant now);
+
+/* Returns true if this node and the voters that it reaches in both directions form a quorum. */
+bool member_reports_reaches_quorum(const struct member_reports *reports,
+                                   const struct ms_conf_state *conf, struct ms_instant now);
 
 /* Writes the health of each member of `status`, and the time at which that information expires. */
 void member_reports_publish(struct member_reports *reports, struct ms_raft_status *status,

@@ -76,6 +76,13 @@ static const char *advertised_name(void *ctx, node_id peer)
     return address_book_name(&node->addresses, peer);
 }
 
+static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
+{
+    const struct raftd_node *node = ctx;
+
+    return leader_policy_rank(&node->policy, progress);
+}
+
 static uint32_t applied_cluster_version(void *ctx)
 {
     const struct raftd_node *node = ctx;
@@ -244,6 +251,8 @@ int raftd_node_create_modules(struct raftd_node *node)
                   .data_id = advertised_data_id,
                   .client_urls = advertised_client_urls,
                   .name = advertised_name,
+                  .placement = raftd_node_advertised_placement,
+                  .transfer_rank = transfer_rank,
                   .cluster_version = applied_cluster_version,
                   .propose = propose_change,
                   .transfer = transfer_leader,

@@ -28,6 +28,9 @@ static void sample_gauges(struct raftd_node *node)
 void raftd_node_sample_health(struct raftd_node *node)
 {
     member_reports_tick(&node->reports, node->now);
+    node->sampled_is_unelectable =
+        !node->was_member || admission_elections_disabled(&node->admission, node->now) ||
+        !member_reports_reaches_quorum(&node->reports, &node->membership.conf, node->now);
     sample_gauges(node);
 }
 
@@ -65,7 +68,9 @@ void raftd_node_report_health(struct raftd_node *node, const struct status_write
     struct ms_member_report own = {.commit = inputs->cluster_commit,
                                    .applied = node->apply.applied,
                                    .is_leader = node->basic.state == RAFT_STATE_LEADER,
-                                   .version = MS_VERSION};
+                                   .version = MS_VERSION,
+                                   .placement = node->placement,
+                                   .is_unelectable = node->sampled_is_unelectable};
 
     if (node->sampled_size_bytes == 0) {
         sample_gauges(node); /* The first reports are sent before the first tick. */

@@ -68,6 +68,8 @@ static void sample_cluster_health(const struct rest *rest, struct ms_instant now
     ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_VOTERS_HEALTHY, health.voters_healthy);
     ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_UNREACHABLE, health.members_unreachable);
     ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_TOLERANCE, health.failure_tolerance);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_ZONES, health.zones_with_voters);
+    ms_metrics_set(rest->metrics, MS_METRIC_CLUSTER_ZONES_CRITICAL, health.zones_critical);
 }
 
 static struct response metrics_response(const struct rest *rest, struct http_exchange *exchange)

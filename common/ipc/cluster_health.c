@@ -104,6 +104,47 @@ static uint32_t problems_of(const struct ms_member_health *member, const struct 
     return member->has_report != 0 ? member->report.problems & ~ignored : 0;
 }
 
+static bool is_healthy(const struct ms_member_health *member, const struct tally *tally)
+{
+    return member->reachability == MS_REACHABLE && problems_of(member, tally) == 0;
+}
+
+/* Returns the zone with this name, and adds it if it is new. */
+static struct ms_zone_health *zone_named(struct ms_cluster_health *health, const char *name)
+{
+    for (size_t i = 0; i < health->zone_count; i++) {
+        if (strcmp(health->zones[i].name, name) == 0) {
+            return &health->zones[i];
+        }
+    }
+    health->zones[health->zone_count].name = name;
+    return &health->zones[health->zone_count++];
+}
+
+/* A voter without a zone counts as being outside every zone. */
+static void assess_zones(const struct ms_raft_status *raft, const struct tally *tally,
+                         struct ms_cluster_health *out)
+{
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct ms_status_member *member = &raft->members[i];
+
+        if (member->placement.zone[0] != '\0') {
+            struct ms_zone_health *zone = zone_named(out, member->placement.zone);
+
+            zone->members++;
+            zone->voters += is_voter(member);
+            zone->voters_healthy += is_voter(member) && is_healthy(&member->health, tally);
+        }
+    }
+    for (size_t i = 0; i < out->zone_count; i++) {
+        struct ms_zone_health *zone = &out->zones[i];
+
+        zone->survives_loss = out->voters_healthy - zone->voters_healthy >= tally->quorum;
+        out->zones_with_voters += zone->voters > 0;
+        out->zones_critical += zone->voters > 0 && !zone->survives_loss;
+    }
+}
+
 static void count_members(const struct ms_raft_status *raft, struct tally *tally,
                           struct ms_cluster_health *out)
 {
@@ -116,7 +157,7 @@ static void count_members(const struct ms_raft_status *raft, struct tally *tally
             continue;
         }
         if (member->reachability == MS_REACHABLE) {
-            out->voters_healthy += problems == 0;
+            out->voters_healthy += is_healthy(member, tally);
             tally->cannot_store += (problems & CANNOT_STORE) != 0;
         } else if (is_unreachable(member)) {
             tally->unreachable++;
@@ -203,6 +244,7 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     struct tally tally = {.has_leader = has_leader(raft), .quorum = out->voters / 2 + 1};
 
     count_members(raft, &tally, out);
+    assess_zones(raft, &tally, out);
     if (!is_listed(raft)) {
         /* A non-member knows only a past membership, and the members do not report to it. */
         add_reason(out, MS_CLUSTER_UNKNOWN, "this node %s the cluster",

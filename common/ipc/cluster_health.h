@@ -71,7 +71,7 @@ struct ms_cluster_health {
     uint32_t failure_tolerance;   /* healthy voters in excess of a quorum */
     uint32_t zones_with_voters;
     uint32_t zones_critical; /* zones with voters whose loss the cluster would not survive */
-    size_t zone_count;
+    size_t zone_count;       /* 0 unless is_current is true */
     struct ms_zone_health zones[MS_STATUS_MEMBERS_MAX]; /* in the order of their first members */
     size_t reason_count;
     /* Why the cluster is not healthy, most important first. A reason has no final period. */

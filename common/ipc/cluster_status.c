@@ -1,6 +1,10 @@
 #include "common/ipc/cluster_status.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "common/clock.h"
+#include "common/version.h"
 
 /* The functions below accept any number, because a faulty raftd can write anything. */
 
@@ -76,14 +80,22 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     const size_t count = sizeof(problems) / sizeof(problems[0]);
     struct v3_member_report *out = v3_arena_alloc(arena, sizeof(*out));
     struct v3_span *names = v3_arena_alloc(arena, count * sizeof(*names));
+    const uint32_t trip_count = health->report.round_trip_count;
+    struct v3_round_trip *trips = v3_arena_alloc(arena, (trip_count + 1) * sizeof(*trips));
 
-    if (out == NULL || names == NULL ||
+    if (out == NULL || names == NULL || trips == NULL ||
         !copy_text(arena, health->report.version, sizeof(health->report.version), &out->version)) {
         return NULL;
     }
     out->applied = health->report.applied;
     out->lag = health->lag;
     out->size_bytes = health->report.size_bytes;
+    out->round_trips.items = trips;
+    out->round_trips.count = trip_count;
+    for (uint32_t i = 0; i < trip_count; i++) {
+        trips[i] = (struct v3_round_trip){.to = health->report.round_trips[i].to,
+                                          .time_us = health->report.round_trips[i].time_us};
+    }
     out->problems.items = names;
     for (size_t i = 0; i < count; i++) {
         if ((health->report.problems & problems[i].mask) != 0) {
@@ -91,6 +103,30 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
         }
     }
     return out;
+}
+
+/* Returns the member's placement. Until the membership can hold it, it comes from the report. */
+static const struct ms_placement *placement_of(const struct ms_raft_status *raft,
+                                               const struct ms_status_member *member)
+{
+    return raft->cluster_version >= MS_CLUSTER_VERSION_3 || member->placement.is_set != 0
+               ? &member->placement
+               : &member->health.report.placement;
+}
+
+static bool build_placement(const struct ms_raft_status *raft,
+                            const struct ms_status_member *member, struct v3_arena *arena,
+                            struct v3_member_status *out)
+{
+    const struct ms_placement *placement = placement_of(raft, member);
+
+    out->placement = v3_arena_alloc(arena, sizeof(*out->placement));
+    if (out->placement == NULL) {
+        return false;
+    }
+    *out->placement = (struct v3_placement){.leader_priority = ms_placement_priority(placement),
+                                            .leader_backoff_seconds = member->leader_backoff_s};
+    return copy_text(arena, placement->zone, sizeof(placement->zone), &out->placement->zone);
 }
 
 static bool build_member(const struct ms_node_status *node, const struct ms_status_member *member,
@@ -119,7 +155,8 @@ static bool build_member(const struct ms_node_status *node, const struct ms_stat
         out->is_leader = is_current && member->id == node->raft.leader;
     }
     ms_status_member_name(member, name);
-    return copy_text(arena, name, sizeof(name), &out->name) &&
+    return build_placement(&node->raft, member, arena, out) &&
+           copy_text(arena, name, sizeof(name), &out->name) &&
            copy_text(arena, member->peer_url, sizeof(member->peer_url), &out->peer_url);
 }
 
@@ -142,6 +179,73 @@ static bool build_health(const struct ms_cluster_health *health, struct v3_arena
         }
     }
     return copy_text(arena, health->summary, sizeof(health->summary), &out->summary);
+}
+
+static bool build_zones(const struct ms_cluster_health *health, struct v3_arena *arena,
+                        struct v3_cluster_health *out)
+{
+    out->zones.count = health->zone_count;
+    out->zones.items = v3_arena_alloc(arena, (health->zone_count + 1) * sizeof(*out->zones.items));
+    if (out->zones.items == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < health->zone_count; i++) {
+        const struct ms_zone_health *zone = &health->zones[i];
+
+        out->zones.items[i] = (struct v3_zone_health){.members = zone->members,
+                                                      .voters = zone->voters,
+                                                      .voters_healthy = zone->voters_healthy,
+                                                      .survives_loss = zone->survives_loss};
+        if (!copy_text(arena, zone->name, MS_ZONE_BYTES, &out->zones.items[i].name)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Writes what an operator should know about a member's placement. Returns false if nothing. */
+static bool describe_placement(const struct ms_status_member *member, bool has_zones,
+                               char dst[static MS_HEALTH_REASON_BYTES])
+{
+    if (member->leader_backoff_s > 0) {
+        (void)snprintf(
+            dst, MS_HEALTH_REASON_BYTES,
+            "member %" PRIu64
+            " failed repeatedly as the leader, and must stay healthy for %u s more to lead again",
+            member->id, member->leader_backoff_s);
+        return true;
+    }
+    (void)snprintf(dst, MS_HEALTH_REASON_BYTES,
+                   "member %" PRIu64 " has no zone, and is assumed to survive the loss of any zone",
+                   member->id);
+    return has_zones && member->role != MS_MEMBER_LEARNER && member->placement.zone[0] == '\0';
+}
+
+static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *arena,
+                        struct v3_cluster_health *out)
+{
+    struct v3_span *notes = v3_arena_alloc(arena, (raft->member_count + 1) * sizeof(*notes));
+    bool is_pending = false;
+    char note[MS_HEALTH_REASON_BYTES];
+
+    if (notes == NULL) {
+        return false;
+    }
+    out->notes.items = notes;
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct ms_status_member *member = &raft->members[i];
+
+        is_pending |= !ms_placement_equal(placement_of(raft, member), &member->placement);
+        if (describe_placement(member, out->zones.count > 0, note) &&
+            !copy_text(arena, note, sizeof(note), &notes[out->notes.count++])) {
+            return false;
+        }
+    }
+    if (is_pending) {
+        notes[out->notes.count++] = V3_TEXT(
+            "zones and leader priorities are not in effect yet, because they require cluster version 3");
+    }
+    return true;
 }
 
 static void build_node(const struct ms_node_status *node, struct v3_node_status *out)
@@ -200,7 +304,8 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
         .members = {.items = v3_arena_alloc(arena, (count + 1) * sizeof(*out->members.items)),
                     .count = count}};
     if (out->health == NULL || out->node == NULL || out->members.items == NULL ||
-        !build_health(&health, arena, out->health)) {
+        !build_health(&health, arena, out->health) || !build_zones(&health, arena, out->health) ||
+        !build_notes(&node->raft, arena, out->health)) {
         return MS_ENOMEM;
     }
     build_node(node, out->node);

@@ -22,6 +22,17 @@ static void record(const struct ms_conf_member *member, raft_index index, const 
                     member->peer_url[0] != '\0' ? member->peer_url : "not set");
 }
 
+static void record_placement(const struct ms_conf_member *member, raft_index index)
+{
+    const struct ms_placement *placement = &member->placement;
+    const struct ms_node_event event = {
+        .kind = MS_EVENT_MEMBERSHIP, .cause = "placement", .member = member->id, .index = index};
+
+    ms_event_record(&event, "member %" PRIu64 " is now in %s%s and has leader priority %u",
+                    member->id, placement->zone[0] != '\0' ? "zone " : "no zone", placement->zone,
+                    ms_placement_priority(placement));
+}
+
 void membership_events_record(const struct membership *before, const struct membership *after,
                               node_id self)
 {
@@ -43,6 +54,8 @@ void membership_events_record(const struct membership *before, const struct memb
             record(member, after->index, "demoted", "was demoted to a learner");
         } else if (strcmp(old->peer_url, member->peer_url) != 0) {
             record(member, after->index, "updated", "was updated");
+        } else if (!ms_placement_equal(&old->placement, &member->placement)) {
+            record_placement(member, after->index);
         }
     }
     for (uint32_t i = 0; was_member && i < before->conf.member_count; i++) {

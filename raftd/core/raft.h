@@ -592,6 +592,18 @@ const char *raft_conf_change_reason(const struct raft *raft);
  */
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
+/*
+ * The range of a voter's election timeout. The range starts delay_ticks after election_ticks, and
+ * is spread_ticks wide. By default, it has no delay and is election_ticks wide.
+ */
+struct raft_campaign_window {
+    uint32_t delay_ticks;
+    uint32_t spread_ticks;
+};
+
+/* Sets when this node campaigns, with immediate effect. It does not change when the node votes. */
+void raft_set_campaign_window(struct raft *raft, struct raft_campaign_window window);
+
 /* Asks the leader to transfer leadership to `target`. A follower forwards the request. */
 int raft_transfer_leader(struct raft *raft, node_id target);
 /*

@@ -9,6 +9,7 @@
 
 #define FIELD_HEADER_BYTES 2u
 #define NUMBER_BYTES       8u
+#define ROUND_TRIP_BYTES   16u
 
 enum tag {
     TAG_COMMIT = 1,
@@ -17,6 +18,9 @@ enum tag {
     TAG_PROBLEMS = 4,
     TAG_IS_LEADER = 5,
     TAG_VERSION = 6,
+    TAG_PLACEMENT = 7,
+    TAG_IS_UNELECTABLE = 8,
+    TAG_ROUND_TRIP = 9,
 };
 
 static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
@@ -41,7 +45,23 @@ size_t report_codec_encode(const struct ms_member_report *report,
     at[0] = TAG_VERSION;
     at[1] = (uint8_t)version_bytes;
     memcpy(at + FIELD_HEADER_BYTES, report->version, version_bytes);
-    return (size_t)(at - dst) + FIELD_HEADER_BYTES + version_bytes;
+    at += FIELD_HEADER_BYTES + version_bytes;
+    if (report->placement.is_set != 0) {
+        at[0] = TAG_PLACEMENT;
+        at[1] = (uint8_t)ms_placement_encode(&report->placement, at + FIELD_HEADER_BYTES);
+        at += FIELD_HEADER_BYTES + at[1];
+    }
+    if (report->is_unelectable != 0) {
+        at = put_number(at, TAG_IS_UNELECTABLE, 1);
+    }
+    for (uint32_t i = 0; i < report->round_trip_count; i++) {
+        at[0] = TAG_ROUND_TRIP;
+        at[1] = ROUND_TRIP_BYTES;
+        ms_le_put_u64(at + FIELD_HEADER_BYTES, report->round_trips[i].to);
+        ms_le_put_u64(at + FIELD_HEADER_BYTES + NUMBER_BYTES, report->round_trips[i].time_us);
+        at += FIELD_HEADER_BYTES + ROUND_TRIP_BYTES;
+    }
+    return (size_t)(at - dst);
 }
 
 static uint32_t known_problems(uint64_t problems)
@@ -91,6 +111,17 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         return is_number;
     case TAG_VERSION:
         return get_version(value, len_bytes, report);
+    case TAG_PLACEMENT:
+        return ms_placement_decode(value, len_bytes, &report->placement) != 0;
+    case TAG_IS_UNELECTABLE:
+        report->is_unelectable = number != 0;
+        return is_number;
+    case TAG_ROUND_TRIP:
+        if (len_bytes == ROUND_TRIP_BYTES && report->round_trip_count < MS_ROUND_TRIPS_MAX) {
+            report->round_trips[report->round_trip_count++] = (struct ms_round_trip){
+                .to = ms_le_get_u64(value), .time_us = ms_le_get_u64(value + NUMBER_BYTES)};
+        }
+        return len_bytes == ROUND_TRIP_BYTES;
     }
     return true;
 }

@@ -11,6 +11,9 @@
  *     4     8  the problems, as a bit set of enum ms_problem
  *     5     8  1 if the sender is the leader
  *     6     .  the release version, in printable ASCII without spaces
+ *     7     .  the placement in the sender's options (common/placement.h)
+ *     8     8  1 if the sender could not win an election
+ *     9    16  a peer's id, and the round-trip time to it in microseconds; once for each peer
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -24,7 +27,9 @@
 #include "common/ipc/member_health.h"
 
 /* Maximum size of a report that this release encodes. */
-#define REPORT_CODEC_BYTES_MAX (5 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES)
+#define REPORT_CODEC_BYTES_MAX                                                 \
+    (6 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX + \
+     MS_ROUND_TRIPS_MAX * (2 + 16))
 
 /* Encodes a report and returns its size in bytes. */
 size_t report_codec_encode(const struct ms_member_report *report,

@@ -158,6 +158,9 @@ static void show_totals(const struct sim_totals *totals)
         totals->events, totals->entries, totals->leaders, totals->changes, totals->snapshots,
         totals->crashes, totals->alloc_failures, totals->operations, totals->index_reads,
         totals->lease_reads);
+    (void)printf("%" PRIu64 " transfers to a higher priority, %" PRIu64
+                 " failures of preferred nodes observed\n",
+                 totals->priority_transfers, totals->priority_failures);
     (void)printf("%" PRIu64 " of %" PRIu64 " histories undecided (%.2f%%)\n", totals->undecided,
                  totals->histories, 100.0 * (double)totals->undecided / (double)totals->histories);
 }

@@ -251,6 +251,7 @@ void node_start(struct sim *sim, struct sim_node *node)
     node->no_lease_term = 0;
     node->led_term = 0;
     node->checked_commit = node->store.base_index;
+    leader_policy_init(&node->policy, sim->profile.election_ticks);
     node->ignore_votes_until =
         node_clock(sim, node) + sim->profile.election_ticks * sim->profile.tick_us;
 

@@ -92,6 +92,9 @@ void node_tick(struct sim *sim, struct sim_node *node)
         node_refresh_status(sim, node);
     }
     check_leadership(sim, node, stalled);
+    if (sim->profile.has_priorities) {
+        priorities_tick(sim, node);
+    }
     if (!stalled) {
         clients_renew_lease(sim, node);
     }

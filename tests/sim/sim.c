@@ -13,6 +13,10 @@
 #define RECOVERY_ELECTIONS 60
 /* A leader with a stalled disk must be replaced within this many election timeouts. */
 #define STALLED_ELECTIONS 20
+/* The longest time for which a preferred node can be passed over, in election timeouts. */
+#define BACKOFF_ELECTIONS (LEADER_POLICY_STABLE_TIMEOUTS << LEADER_POLICY_DOUBLINGS_MAX)
+/* A preferred leader must keep leading for this many election timeouts. */
+#define SETTLED_ELECTIONS (3 * LEADER_POLICY_STABLE_TIMEOUTS)
 /*
  * Extra time that the cluster gets to recover. It covers disk latency, which does not scale with
  * the election timeout.
@@ -422,12 +426,41 @@ static void replace_stalled_leader(struct sim *sim)
     stalled->disk_stalled_until = 0;
 }
 
+/* Checks that leadership moves to a voter with the highest priority, and then stays there. */
+static void settle_leadership(struct sim *sim)
+{
+    const uint64_t deadline =
+        sim->now + (BACKOFF_ELECTIONS + RECOVERY_ELECTIONS) * election_us(sim);
+    const struct sim_node *node;
+    raft_term term;
+
+    while ((node = leader(sim)) == NULL || !priorities_is_preferred(sim, node)) {
+        if (sim->now > deadline) {
+            report_fail("preferred-leader", "node %lu leads, but a voter has a higher priority",
+                        node == NULL ? 0 : node->id);
+        }
+        for (const uint64_t until = sim->now + election_us(sim); sim->now < until;) {
+            next_event(sim);
+        }
+    }
+    term = node->basic.term;
+    for (const uint64_t until = sim->now + SETTLED_ELECTIONS * election_us(sim);
+         sim->now < until;) {
+        next_event(sim);
+    }
+    if (leader(sim) != node || node->basic.term != term) {
+        report_fail("flapping-leader", "node %lu lost the leadership of term %lu without a fault",
+                    node->id, term);
+    }
+}
+
 /* ---- a run ---- */
 
 static void begin(struct sim *sim)
 {
     profile_draw(sim);
     memory_draw(sim);
+    priorities_draw(sim);
     sim->loss_permille = sim->profile.loss_permille;
     check_create(sim);
     clients_create(sim);
@@ -491,6 +524,9 @@ void sim_run(uint64_t seed, uint64_t steps_max, struct sim_totals *totals)
     if (sim_chance(sim, 200)) {
         replace_stalled_leader(sim);
         recover(sim);
+    }
+    if (sim->profile.has_priorities) {
+        settle_leadership(sim);
     }
     clients_check_history(sim);
     count(sim);

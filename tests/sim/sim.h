@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "raftd/core/raft.h"
+#include "raftd/leader_policy.h"
 #include "tests/seed.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/journal.h"
@@ -57,6 +58,7 @@ struct sim_profile {
      */
     bool core_lease;
     bool changes_members;
+    bool has_priorities;         /* If true, the nodes have leader priorities; see priorities.c. */
     bool in_order;               /* If true, network links deliver messages in order, like TCP. */
     uint32_t skew_permille;      /* Maximum clock drift. */
     uint32_t loss_permille;      /* Message loss rate. */
@@ -164,6 +166,7 @@ struct sim_node {
      * none.
      */
     uint64_t transfer_since;
+    struct leader_policy policy;
 
     /* Both raftd and storaged are paused until this time. */
     uint64_t paused_until;
@@ -213,12 +216,14 @@ struct sim_totals {
     uint64_t histories;  /* Histories checked for linearizability, one per run. */
     /* Histories for which the linearizability check gave up because it reached its search limit. */
     uint64_t undecided;
-    uint64_t index_reads;    /* Reads served with ReadIndex. */
-    uint64_t lease_reads;    /* Reads served from the leader lease. */
-    uint64_t snapshots;      /* Snapshots received from a leader. */
-    uint64_t changes;        /* Membership changes applied, counted per node. */
-    uint64_t crashes;        /* Crashes of raftd or storaged. */
-    uint64_t alloc_failures; /* Allocation failures injected into the Raft cores. */
+    uint64_t index_reads;        /* Reads served with ReadIndex. */
+    uint64_t lease_reads;        /* Reads served from the leader lease. */
+    uint64_t snapshots;          /* Snapshots received from a leader. */
+    uint64_t changes;            /* Membership changes applied, counted per node. */
+    uint64_t crashes;            /* Crashes of raftd or storaged. */
+    uint64_t alloc_failures;     /* Allocation failures injected into the Raft cores. */
+    uint64_t priority_transfers; /* Leadership transfers to a higher priority. */
+    uint64_t priority_failures;  /* Failures of preferred nodes, counted per observer. */
 };
 
 /* A table of all log entries that any node has created; see invariants.c. */
@@ -228,7 +233,9 @@ struct cluster_clients; /* The simulated clients; see clients.c. */
 struct sim {
     uint64_t seed;
     uint64_t random;
-    uint64_t memory_random; /* Separate random state for allocation failures. */
+    uint64_t memory_random;   /* Separate random state for allocation failures. */
+    uint64_t priority_random; /* Separate random state for leader priorities. */
+    uint32_t priorities[SIM_NODES_MAX];
     uint64_t now;
     uint64_t step;
     bool healing; /* True once fault injection has stopped. */
@@ -360,6 +367,17 @@ uint64_t node_clock(const struct sim *sim, const struct sim_node *node);
 
 /* Ticks the node's Raft core, continues any leadership transfer, and renews the leader lease. */
 void node_tick(struct sim *sim, struct sim_node *node);
+
+/* ---- priorities.c: leader priorities ---- */
+
+/* Derives from the seed whether the run has leader priorities, and their initial values. */
+void priorities_draw(struct sim *sim);
+
+/* Runs the node's leader policy for one tick, and starts the transfer that it asks for. */
+void priorities_tick(struct sim *sim, struct sim_node *node);
+
+/* Returns true if the leader is established and no voter has a higher priority. */
+bool priorities_is_preferred(const struct sim *sim, const struct sim_node *leader);
 
 /* ---- node_work.c: raftd's event loop ---- */
 

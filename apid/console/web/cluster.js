@@ -19,10 +19,12 @@ const newQuorum = (voters) => `The quorum will be ${quorum(voters)} voters.`;
 
 /* ---- membership changes ---- */
 
-const transferLeadership = ({id}) => confirmDialog({
+const transferLeadership = ({id, priority}) => confirmDialog({
     title: `Transfer leadership to node ${id}?`,
     body: h('p', `Node ${monitor.node.leader} will bring node ${id} up to date and step down. `,
-        'Writes pause briefly, and none are lost.'),
+        'Writes pause briefly, and none are lost.',
+        monitor.node.members.some((other) => !other.isLearner && other.priority > priority) &&
+            ' Leadership will then move to a healthy member with a higher leader priority.'),
     verb: 'Transfer leadership',
     async act() {
         await call('admin/member', {operation: 'TRANSFER_LEADERSHIP', ID: id});
@@ -114,6 +116,9 @@ const memberRow = (member, node) => [
         h('strong', `node ${member.id}`),
         member.id === node.self && h('span.muted', ' · this node'),
         member.name && member.name !== `node${member.id}` && h('p', member.name),
+        member.zone && h('p.muted', `zone ${member.zone}`),
+        node.members.some(({priority}) => priority !== 1) &&
+            h('p.muted', `leader priority ${member.priority}`),
     ],
     member.id === node.leader && monitor.isCurrent
         ? badge('leader', 'accent') : badge(member.isLearner ? 'learner' : 'voter'),
@@ -140,6 +145,19 @@ function startHint({id, peerUrl}, members) {
     return notice('accent', `Node ${id} has not started yet.`, 'Start it with your ',
         'usual options plus:', h('pre', `--id ${id} --join --cluster ${urls.join(',')}`));
 }
+
+function survival({survivesLoss}, {state}) {
+    if (!monitor.isCurrent || (!survivesLoss && state === 'unknown')) return badge('unknown');
+    return survivesLoss ? badge('yes', 'good') : badge('no', 'bad');
+}
+
+const zones = (health) => table(['Zone', 'Members', 'Healthy voters', 'Cluster survives its loss'],
+    health.zones.map((zone) => [h('strong', zone.name), count(zone.members),
+        `${zone.healthyVoters} of ${zone.voters}`, survival(zone, health)]));
+
+const roundTrips = (members) => table(['From', ...members.map(({id}) => `To node ${id}`)],
+    members.map((from) => [h('strong', `node ${from.id}`),
+        ...members.map(({id}) => latency(monitor.isCurrent ? from.roundTrips.get(id) ?? NaN : NaN))]));
 
 function leaderTile({leader, term, state, metrics}) {
     const ledFor = metrics.timeMs / 1000 - metrics.sum('raft_leader_since_timestamp_seconds');
@@ -191,7 +209,7 @@ function sizes(metrics) {
 export function openCluster(element, signal) {
     function draw() {
         const {node} = monitor;
-        const {self, leader, members, version, metrics} = node;
+        const {self, leader, members, health, version, metrics} = node;
 
         render(element,
             heading('Cluster', `As seen by node ${self} · version ${version.metastore} · ` +
@@ -202,7 +220,10 @@ export function openCluster(element, signal) {
             card('Members', null,
                 h('div.members', table(COLUMNS, members.map((member) => memberRow(member, node)))),
                 leader && members.filter(({clientUrl}) => clientUrl === null)
-                    .map((member) => startHint(member, members))),
+                    .map((member) => startHint(member, members)),
+                health.notes.map((note) => notice('warn', 'Note:', `${note}.`))),
+            health.zones.length > 0 && card('Zones', null, zones(health)),
+            members.length > 1 && card('Round-trip times', null, roundTrips(members)),
             h('div.pairs',
                 card(`Workers on node ${self}`, null, workers(metrics)),
                 card(`Resource usage on node ${self}`, null, sizes(metrics))));

@@ -12,7 +12,7 @@ const STALE_MS = 4000;
 const RETENTION_MS = 15 * 60 * 1000;
 
 /** A member's report is missing if it is unreachable. Its numbers are then NaN, not 0. */
-const memberOf = ({report, ...member}, clientUrls) => ({
+const memberOf = ({report, placement, ...member}, clientUrls) => ({
     id: member.ID,
     name: member.name ?? '',
     peerUrl: member.peer_url,
@@ -25,6 +25,10 @@ const memberOf = ({report, ...member}, clientUrls) => ({
     lag: report ? Number(report.lag ?? 0) : NaN,
     sizeBytes: report ? Number(report.size_bytes ?? 0) : NaN,
     problems: report?.problems ?? [],
+    zone: placement?.zone ?? '',
+    priority: placement ? placement.leader_priority ?? 0 : 1,
+    /* the round-trip time in seconds, by the id of the peer */
+    roundTrips: new Map(report?.round_trips?.map(({to, time_us: us}) => [to, (us ?? 0) / 1e6])),
 });
 
 const healthOf = (health) => ({
@@ -33,6 +37,14 @@ const healthOf = (health) => ({
     voters: health.voters ?? 0,
     healthyVoters: health.voters_healthy ?? 0,
     tolerance: health.failure_tolerance ?? 0,
+    notes: health.notes ?? [],
+    zones: (health.zones ?? []).map((zone) => ({
+        name: zone.name,
+        members: zone.members ?? 0,
+        voters: zone.voters ?? 0,
+        healthyVoters: zone.voters_healthy ?? 0,
+        survivesLoss: zone.survives_loss ?? false,
+    })),
 });
 
 class Monitor extends EventTarget {

@@ -67,6 +67,7 @@ struct world {
     bool unreachable[NODES + 1];
     const char *names[NODES + 1];
     uint32_t cluster_version;
+    struct ms_placement placements[NODES + 1];
     const char *client_urls[NODES + 1]; /* The client URLs that each node advertises, or NULL. */
     uint64_t now_ms;
 };
@@ -150,6 +151,22 @@ static inline const char *fixture_name(void *ctx, node_id peer)
     const struct world *world = ((const struct node *)ctx)->world;
 
     return peer <= NODES && world->names[peer] != NULL ? world->names[peer] : "";
+}
+
+/* Returns the placement that the member advertised, or NULL. */
+static inline const struct ms_placement *fixture_placement(void *ctx, node_id id)
+{
+    const struct world *world = ((const struct node *)ctx)->world;
+
+    return id <= NODES && world->placements[id].is_set != 0 ? &world->placements[id] : NULL;
+}
+
+/* Ranks all voters equally. */
+static inline uint32_t fixture_transfer_rank(void *ctx, const struct raft_progress_status *progress)
+{
+    (void)ctx;
+    (void)progress;
+    return 0;
 }
 
 /* Returns the cluster version of all nodes. */
@@ -247,6 +264,8 @@ static inline void world_init(struct world *world, bool registered)
                       .data_id = fixture_data_id,
                       .client_urls = fixture_client_urls,
                       .name = fixture_name,
+                      .placement = fixture_placement,
+                      .transfer_rank = fixture_transfer_rank,
                       .cluster_version = fixture_cluster_version,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,

@@ -14,6 +14,7 @@ struct world {
     struct ms_conf_state conf;
     struct raft_status status;
     bool down[MEMBERS_MAX + 1];
+    uint32_t ranks[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
     bool allows_quorum_loss;
     bool allows_several_urls;
@@ -26,6 +27,13 @@ static bool is_connected(void *ctx, node_id peer)
     const struct world *world = ctx;
 
     return peer <= MEMBERS_MAX && !world->down[peer];
+}
+
+static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
+{
+    const struct world *world = ctx;
+
+    return progress->id <= MEMBERS_MAX ? world->ranks[progress->id] : 0;
 }
 
 static void add_member(struct world *world, node_id id, bool voter)
@@ -64,6 +72,7 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
                                                .allows_several_urls = world->allows_several_urls,
                                                .round_index = world->round_index,
                                                .is_connected = is_connected,
+                                               .transfer_rank = transfer_rank,
                                                .ctx = world};
     struct member_goal wanted = {.operation = operation, .id = id};
     enum ms_member_code code;

@@ -1,0 +1,91 @@
+/*
+ * The policy of --leader-priority: which voter should lead, and when the leader hands over to it.
+ *
+ * A leader transfers leadership to a voter with a higher priority once that voter has been healthy
+ * for a stability period and has caught up. The period doubles for a voter that keeps losing
+ * leadership or failing to take it over. Every member counts these failures, whatever its role, so
+ * the count survives the leader changes that the failures cause.
+ *
+ * The policy affects only the timing of campaigns and the targets of transfers, so it cannot
+ * violate Raft's safety. It performs no I/O and measures time in ticks. The simulation in tests/sim
+ * runs it unchanged.
+ */
+#ifndef METASTORE_RAFTD_LEADER_POLICY_H
+#define METASTORE_RAFTD_LEADER_POLICY_H
+
+#include "raftd/core/raft.h"
+
+/* The stability period, in election timeouts. */
+#define LEADER_POLICY_STABLE_TIMEOUTS 5u
+/* Number of times that the stability period can double. */
+#define LEADER_POLICY_DOUBLINGS_MAX 6u
+/* Election timeouts of uninterrupted health after which a voter's failures are forgotten. */
+#define LEADER_POLICY_FORGET_TIMEOUTS 600u
+
+/* What the caller knows about a voter, which may be the local member. */
+struct leader_policy_voter {
+    node_id id;
+    uint32_t priority;
+    bool is_healthy; /* True if the voter is reachable and could serve as the leader. */
+};
+
+struct leader_policy_inputs {
+    const struct raft_status *status;
+    const struct leader_policy_voter *voters;
+    size_t voter_count;
+    /* True if the current leader took over at an operator's request, which is not a failure. */
+    bool is_leader_by_request;
+};
+
+struct leader_policy_record {
+    struct leader_policy_voter voter;
+    uint64_t healthy_ticks; /* Ticks since the voter was last unhealthy or failed. */
+    uint32_t failures;
+};
+
+struct leader_policy {
+    uint32_t election_ticks;
+    node_id leader;      /* The last known leader, or 0. */
+    raft_term term;      /* The term of that leader. */
+    uint64_t lead_ticks; /* Ticks for which that leader has been known. */
+    node_id target;      /* The target of this member's unfinished transfer, or 0. */
+    /* Two earlier commit indexes. A voter that has stored the older one counts as caught up. */
+    raft_index older_commit;
+    raft_index newer_commit;
+    size_t count;
+    struct leader_policy_record records[RAFT_MEMBERS_MAX];
+};
+
+/* Initializes the policy without any voters. */
+void leader_policy_init(struct leader_policy *policy, uint32_t election_ticks);
+
+/*
+ * Records the state of the cluster. Call this function on every tick, in every role. Returns the
+ * voter for which it counted a failure, or 0.
+ */
+node_id leader_policy_tick(struct leader_policy *policy, const struct leader_policy_inputs *inputs);
+
+/* Returns the voter to which this member should now transfer leadership, or 0 if there is none. */
+node_id leader_policy_choose(const struct leader_policy *policy, const struct raft_status *status);
+
+/* Records that a transfer has started to the voter that leader_policy_choose() returned. */
+void leader_policy_transfer_started(struct leader_policy *policy, node_id target);
+
+/*
+ * Ranks a voter as the successor of a leader that must give up leadership. A higher rank is better.
+ * Voters that are healthy and caught up come first, in order of priority.
+ */
+uint32_t leader_policy_rank(const struct leader_policy *policy,
+                            const struct raft_progress_status *progress);
+
+/* Returns the argument for raft_set_campaign_window() that suits this member's priority. */
+struct raft_campaign_window leader_policy_campaign_window(const struct leader_policy *policy,
+                                                          const struct raft_basic_status *basic);
+
+/*
+ * Returns the number of ticks for which a voter must still stay healthy because of its repeated
+ * failures. Returns 0 if the voter only needs the normal stability period.
+ */
+uint64_t leader_policy_backoff_ticks(const struct leader_policy *policy, node_id id);
+
+#endif
