@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/version.h"
@@ -80,7 +81,7 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     const size_t count = sizeof(problems) / sizeof(problems[0]);
     struct v3_member_report *out = v3_arena_alloc(arena, sizeof(*out));
     struct v3_span *names = v3_arena_alloc(arena, count * sizeof(*names));
-    const uint32_t trip_count = health->report.round_trip_count;
+    const uint32_t trip_count = MIN(health->report.round_trip_count, MS_ROUND_TRIPS_MAX);
     struct v3_round_trip *trips = v3_arena_alloc(arena, (trip_count + 1) * sizeof(*trips));
 
     if (out == NULL || names == NULL || trips == NULL ||

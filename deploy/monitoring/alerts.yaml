@@ -62,6 +62,17 @@ groups:
           description: "Job {{ $labels.job }} has no healthy voter to spare."
           runbook_url: deploy/docs/troubleshooting.md#a-member-is-down
 
+      # With fewer than three zones, one of them is always needed, so such a cluster is excluded.
+      - alert: MetastoreZoneLossNotTolerated
+        expr: |
+          min by (job, namespace) (metastore_cluster_zones_critical and metastore_cluster_zones > 2) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The loss of one zone would cause a loss of quorum.
+          description: "Zones that job {{ $labels.job }} cannot lose: {{ $value }}."
+          runbook_url: deploy/docs/zones.md#surviving-the-loss-of-a-zone
+
       - alert: MetastoreQuorumStalled
         expr: metastore_raft_quorum_stalled == 1
         for: 1m

@@ -97,6 +97,39 @@ tests:
         eval_time: 30m
         exp_samples: []
 
+  - name: a cluster in three zones comes to depend on one of them
+    interval: 1m
+    input_series:
+      - series: 'metastore_cluster_zones{job="db", instance="a"}'
+        values: 3x60
+      - series: 'metastore_cluster_zones_critical{job="db", instance="a"}'
+        values: 0x9 1x50
+      # A member whose raftd is down knows no zones, and must not hide the alert.
+      - series: 'metastore_cluster_zones{job="db", instance="b"}'
+        values: 0x60
+      - series: 'metastore_cluster_zones_critical{job="db", instance="b"}'
+        values: 0x60
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{alertname="MetastoreZoneLossNotTolerated"}', value: 1}
+
+  - name: a cluster in two zones is not expected to survive the loss of either
+    interval: 1m
+    input_series:
+      - series: 'metastore_cluster_zones{job="db", instance="a"}'
+        values: 2x60
+      - series: 'metastore_cluster_zones_critical{job="db", instance="a"}'
+        values: 1x60
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+
   - name: a disk stalls, and the quorum with it
     interval: 1m
     input_series:

@@ -18,7 +18,7 @@
 
 enum {
     RESPONSE_DEADLINE_MS = 30000,
-    REQUEST_BYTES = 4096
+    REQUEST_BYTES = 16384
 };
 
 static char user_credentials[sizeof(struct user_header) + 2];

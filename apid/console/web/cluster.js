@@ -155,8 +155,8 @@ const zones = (health) => table(['Zone', 'Members', 'Healthy voters', 'Cluster s
     health.zones.map((zone) => [h('strong', zone.name), count(zone.members),
         `${zone.healthyVoters} of ${zone.voters}`, survival(zone, health)]));
 
-const roundTrips = (members) => table(['From', ...members.map(({id}) => `To node ${id}`)],
-    members.map((from) => [h('strong', `node ${from.id}`),
+const roundTrips = (members) => table(['Member', ...members.map(({id}) => `To node ${id}`)],
+    members.map((from) => [h('strong', `from node ${from.id}`),
         ...members.map(({id}) => latency(monitor.isCurrent ? from.roundTrips.get(id) ?? NaN : NaN))]));
 
 function leaderTile({leader, term, state, metrics}) {

@@ -85,6 +85,7 @@ static inline struct cluster *cluster_allocate(size_t size)
     cr_assert_not_null(cluster);
     cluster->size = size;
     cluster->config.strict_reconfig_check = 1;
+    cluster->config.leader_priority = MS_LEADER_PRIORITY_DEFAULT;
     cluster->config.heartbeat_interval_ms = CLUSTER_TICK_MS;
     cluster->config.election_timeout_ms = 10 * CLUSTER_TICK_MS;
     return cluster;

@@ -45,6 +45,27 @@ static void expect(const char *summary, uint32_t healthy, uint32_t unreachable, 
     cr_assert_eq(health.failure_tolerance, tolerance, "%s", health.summary);
 }
 
+Test(cluster_health, zone_loss_is_survived_if_the_other_healthy_voters_form_a_quorum)
+{
+    static const char *const zones[] = {"a", "a", "b", "b", "c", "d"};
+
+    start(5, 1);
+    for (size_t i = 0; i < 6; i++) {
+        node.raft.members[i].placement = ms_placement_of(zones[i], 1);
+    }
+    ms_cluster_health_assess(&node, &health);
+    cr_assert(health.zone_count == 4 && health.zones_with_voters == 3);
+    cr_assert_eq(health.zones_critical, 0);
+
+    member(3)->report.problems = MS_PROBLEM_STALLED;
+    ms_cluster_health_assess(&node, &health);
+    cr_assert_eq(health.zones_critical, 1);
+    cr_assert_not(health.zones[0].survives_loss);
+    cr_assert(health.zones[1].survives_loss && health.zones[2].survives_loss &&
+              health.zones[3].survives_loss);
+    cr_assert(health.zones[1].voters == 2 && health.zones[1].voters_healthy == 1);
+}
+
 Test(cluster_health, tolerance_counts_only_voters)
 {
     start(1, 2);

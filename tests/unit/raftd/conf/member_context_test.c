@@ -42,11 +42,19 @@ Test(member_context, longest_urls_fit)
     (void)member_context_encode(&context, bytes);
     cr_assert_eq(bytes[0], 1, "a context without a name has the format of cluster version 1");
     memset(context.name, 'n', sizeof(context.name) - 1);
+    (void)member_context_encode(&context, bytes);
+    cr_assert_eq(bytes[0], 2, "a context without a placement has the format of cluster version 2");
+    context.placement = ms_placement_of("", 0);
+    memset(context.placement.zone, 'z', sizeof(context.placement.zone) - 1);
     cr_assert_eq(member_context_encode(&context, bytes), sizeof(bytes));
     cr_assert_eq(member_context_decode(bytes, sizeof(bytes), &decoded), MS_OK);
     cr_assert_str_eq(decoded.peer_url, context.peer_url);
     cr_assert_str_eq(decoded.client_urls, context.client_urls);
     cr_assert_str_eq(decoded.name, context.name);
+    cr_assert(ms_placement_equal(&decoded.placement, &context.placement));
+    for (size_t cut = 1; cut < sizeof(bytes); cut++) {
+        cr_assert_eq(member_context_decode(bytes, cut, &decoded), MS_ECORRUPT, "%zu bytes", cut);
+    }
 }
 
 Test(member_context, empty_input_decodes_to_zeroed_context)

@@ -328,6 +328,9 @@ static inline void fixture_change_conf(struct ms_conf_state *conf, const struct 
     if (entry->context.name[0] != '\0') {
         memcpy(member->name, entry->context.name, sizeof(member->name));
     }
+    if (entry->context.placement.is_set != 0) {
+        member->placement = entry->context.placement;
+    }
     if (entry->context.data_id != 0) {
         member->data_id = entry->context.data_id;
     }

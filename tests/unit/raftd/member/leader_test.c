@@ -129,6 +129,25 @@ Test(member_leader, names_are_registered_from_cluster_version_2)
     world_fini(&world);
 }
 
+Test(member_leader, placements_are_registered_from_cluster_version_3)
+{
+    struct world world;
+
+    world_init(&world, true);
+    world.placements[2] = ms_placement_of("", MS_LEADER_PRIORITY_DEFAULT);
+    world.placements[3] = ms_placement_of("east", 0);
+    world.cluster_version = 2;
+    world_pass_ms(&world, ELECTION_MS);
+    cr_assert_eq(world.log_count, 0);
+    world.cluster_version = 3;
+    world_pass_ms(&world, ELECTION_MS);
+    world_settle(&world);
+    cr_assert(ms_placement_equal(&world.nodes[1].conf.members[2].placement, &world.placements[3]));
+    world_pass_ms(&world, ELECTION_MS);
+    cr_assert_eq(world.log_count, 1, "the default placement needs no entry");
+    world_fini(&world);
+}
+
 Test(member_leader, leader_registers_client_urls)
 {
     struct world world;

@@ -440,9 +440,11 @@ static void show_a_leader(void)
                                   .report = {.applied = 9, .size_bytes = 1536, .version = "1.2.3"}};
 }
 
+#define NO_PLACEMENT \
+    "\"zone\":null,\"leader_priority\":1,\"leader_backoff_seconds\":0,\"round_trips\":[]"
 #define FIRST_MEMBER_HEALTH                                                                     \
     "\"is_leader\":true,\"reachability\":\"reachable\",\"last_heard_ms\":0,\"can_serve\":true," \
-    "\"problems\":[],\"applied\":9,\"lag\":0,\"version\":\"1.2.3\",\"size_bytes\":1536"
+    "\"problems\":[],\"applied\":9,\"lag\":0,\"version\":\"1.2.3\",\"size_bytes\":1536," NO_PLACEMENT
 
 Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
 {
@@ -450,7 +452,8 @@ Test(admin_status, json_has_exactly_the_documented_shape, .init = show_a_leader)
         run("status --json"),
         "{\"health\":{\"state\":\"healthy\","
         "\"summary\":\"healthy: the cluster cannot tolerate a voter failure\",\"reasons\":[],"
-        "\"voters\":1,\"voters_healthy\":1,\"members_unreachable\":0,\"failure_tolerance\":0},"
+        "\"voters\":1,\"voters_healthy\":1,\"members_unreachable\":0,\"failure_tolerance\":0,"
+        "\"zones\":[],\"notes\":[]},"
         "\"node\":{\"id\":1,\"state\":\"leader\",\"leader\":1,\"term\":2,\"first_index\":1,"
         "\"last_index\":9,\"commit\":9,\"applied\":9,\"snapshot_index\":0,\"revision\":7,"
         "\"storage\":\"memory\",\"cluster_version\":0,\"max_cluster_version\":0,\"auth_enabled\":false},"
@@ -523,7 +526,7 @@ Test(admin_status, member_list_and_leader_output, .init = show_a_leader)
         "{\"id\":3,\"peer_url\":\"http://h:1\",\"role\":\"learner\",\"name\":\"\","
         "\"is_leader\":false,\"reachability\":\"unreachable\",\"last_heard_ms\":4000,"
         "\"can_serve\":null,\"problems\":[],\"applied\":null,\"lag\":null,\"version\":null,"
-        "\"size_bytes\":null,\"cluster_failure_tolerance\":0}]\n\n");
+        "\"size_bytes\":null," NO_PLACEMENT ",\"cluster_failure_tolerance\":0}]\n\n");
     cr_assert_str_eq(run("leader"), "leader       1\nterm         2\n\n");
     cr_assert_str_eq(run("leader --json"), "{\"leader\":1,\"term\":2}\n\n");
     shown.raft.leader = 0;

@@ -1,0 +1,62 @@
+"""Zones and leader priorities in a real cluster."""
+import pathlib
+import subprocess
+
+from fixture import CTL, Case, until
+
+
+class Zones(Case):
+    def status(self, node):
+        return self.json("-S", node.socket, "status")[0]
+
+    def placements(self, node):
+        return [(member["zone"], member["leader_priority"]) for member in self.status(node)["members"]]
+
+    def survival(self, node):
+        return {zone["name"]: zone["survives_loss"] for zone in self.status(node)["health"]["zones"]}
+
+    def leader(self, node):
+        return self.status(node)["node"]["leader"]
+
+    def test_options_take_effect_at_version_3_and_follow_reloads(self):
+        settings = pathlib.Path(self.dir, "metastore.ini")
+        settings.write_text("zone = c\nleader-priority = 9\nmax-cluster-version = 2\n")
+        first, second, third = self.start_cluster(
+            3, each=[["--zone=a", "--leader-priority=0"], ["--zone=b"], [f"--config={settings}"]])
+        until(lambda: self.placements(first) == [("a", 0), ("b", 1), ("c", 9)])
+        self.assertIn("not in effect yet", self.ctl("-S", first.socket, "status"))
+        self.assertEqual(self.survival(first), {})
+
+        settings.write_text("zone = c\nleader-priority = 9\n")
+        self.ctl("-S", third.socket, "reload")
+        until(lambda: self.leader(first) == 3 and self.survival(first) == {"a": True, "b": True, "c": True})
+        until(lambda: all(len(member["round_trips"]) == 2 for member in self.json("status")[0]["members"]))
+        text = self.ctl("status")
+        self.assertNotIn("not in effect", text)
+        for pattern in r"ZONE +PRIORITY\n", r"\nb +1 +1 +\d +(yes|no)\n", r"ROUND TRIP \(ms\) +to 1 +to 2 +to 3\n":
+            self.assertRegex(text, pattern)
+        rejected = subprocess.run((CTL, "-S", third.socket, "leader", "transfer", "1"), capture_output=True, text=True)
+        self.assertNotEqual(rejected.returncode, 0)
+        self.assertIn("member 1 has leader priority 0", rejected.stderr)
+
+        settings.write_text("zone = b\nleader-priority = 9\n")
+        self.ctl("-S", third.socket, "reload")
+        until(lambda: self.survival(first) == {"a": True, "b": False})
+
+        # The membership remembers a member that is down, even across a restart of the one that is asked.
+        self.assertEqual(third.stop(), 0)
+        until(lambda: self.leader(first) == 2)
+        for node in second, first:
+            self.assertEqual(node.stop(), 0)
+        self.start_server(*first.args)
+        until(lambda: self.placements(first) == [("a", 0), ("b", 1), ("b", 9)])
+
+    def test_single_member_with_priority_0_leads(self):
+        self.env.update(METASTORE_ZONE="a", METASTORE_LEADER_PRIORITY="0")
+        node, = self.start_cluster(1)
+        until(lambda: self.survival(node) == {"a": False})
+        self.assertEqual(node.stop(), 0)
+        self.env.pop("METASTORE_ZONE")
+        self.start_server(*node.args)
+        self.ctl("put", "/a", "1")
+        until(lambda: self.placements(node) == [(None, 0)])
