@@ -129,6 +129,7 @@ static int delete_selected(struct execution *execution, struct ms_scan bounds,
     uint8_t from[MS_KEY_BYTES_MAX];
     int rc;
 
+    bounds.without_values = true;
     do {
         struct ms_kv last = {0};
 

@@ -58,7 +58,8 @@ static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t 
 {
     struct engine_change change = {.kv = *kv, .sub = *sub, .tombstone = kv->version == 0};
     struct ms_kv old;
-    const int rc = engine_find(step->apply->engine, kv->key, kv->key_bytes, &old, step->err);
+    const int rc =
+        engine_find_without_value(step->apply->engine, kv->key, kv->key_bytes, &old, step->err);
 
     if (rc != MS_OK && (rc != MS_ENOENT || change.tombstone)) {
         return rc == MS_ENOENT ? MS_OK : rc;

@@ -281,7 +281,7 @@ static int delete_attached(struct apply_step *step, const struct attached *item,
         .sub = *sub,
         .tombstone = true};
     struct ms_kv old;
-    int rc = engine_find(engine, key, item->key_bytes, &old, step->err);
+    int rc = engine_find_without_value(engine, key, item->key_bytes, &old, step->err);
 
     if (rc == MS_ENOENT ||
         (rc == MS_OK && (old.mod_revision != item->mod_revision || old.sub != item->sub ||

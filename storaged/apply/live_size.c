@@ -91,6 +91,7 @@ int live_size_count_step(struct live_size *size, struct engine *engine, struct m
     const struct ms_scan scan = {.from = size->last_bytes > 0 ? size->last : NULL,
                                  .from_bytes = size->last_bytes,
                                  .after = size->last_bytes > 0,
+                                 .without_values = true,
                                  .include_deleted = true};
     struct count_step step = {.bytes = 0};
     const int rc = engine_range(engine, &scan, count_key, &step, err);

@@ -55,8 +55,14 @@ static void run_manual_compaction(void *ctx)
 {
     struct rocks *db = ctx;
 
+    if (!db->compacts_all) {
+        rocks_library_compact(db, &db->compact_last);
+        return;
+    }
     for (size_t i = 0; i < db->cf_count && !atomic_load(&db->compactor.cancel); i++) {
-        rocks_library_compact(db, i);
+        const struct rocks_key whole = {.cf = i};
+
+        rocks_library_compact(db, &whole);
     }
 }
 
@@ -65,7 +71,7 @@ bool rocks_manual_compaction_running(struct rocks *db)
     return db->compactor.busy && !ms_work_thread_collect(&db->compactor);
 }
 
-bool rocks_manual_compaction_start(struct rocks *db)
+bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *last)
 {
     struct ms_work_thread *compactor = &db->compactor;
 
@@ -75,6 +81,10 @@ bool rocks_manual_compaction_start(struct rocks *db)
     }
     if (rocks_manual_compaction_running(db)) {
         return false;
+    }
+    db->compacts_all = last == NULL;
+    if (last != NULL) {
+        db->compact_last = *last;
     }
     ms_work_thread_start(compactor);
     return true;

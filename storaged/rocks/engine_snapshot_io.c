@@ -4,8 +4,9 @@
  * Export reads everything from one read view, which later writes do not affect.
  *
  * Installation stores each change as two rows, one in the `versions` column family and one in the
- * `history` column family. A snapshot also lists the revisions of each key. Those lists only repeat
- * information from the changes, so they are validated but not stored.
+ * `history` column family. A separated value takes a third row. A snapshot also lists the revisions
+ * of each key. Those lists only repeat information from the changes, so they are validated but not
+ * stored.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -230,11 +231,11 @@ static int export_keys(const struct engine_snapshot *snapshot, const struct engi
 
 /*
  * Loads the change identified by the key and revision in `found`, and sends the change to the
- * snapshot sink.
+ * snapshot sink. `values` iterates over the values column family.
  */
 static int export_change(const struct engine_snapshot *snapshot, struct rocks_layout_key *name,
-                         struct ms_change *found, const struct engine_sink *sink,
-                         struct ms_err *err)
+                         struct rocks_iter *values, struct ms_change *found,
+                         const struct engine_sink *sink, struct ms_err *err)
 {
     struct engine_change change;
     struct rocks_value value;
@@ -243,9 +244,12 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
     if (rc != MS_OK) {
         return rc;
     }
-    change = (struct engine_change){
-        .kv = found->kv, .sub = found->kv.sub, .tombstone = found->tombstone};
-    rc = sink->change(sink->ctx, &change, err);
+    rc = rocks_engine_next_value(snapshot->engine, values, &found->kv, err);
+    if (rc == MS_OK) {
+        change = (struct engine_change){
+            .kv = found->kv, .sub = found->kv.sub, .tombstone = found->tombstone};
+        rc = sink->change(sink->ctx, &change, err);
+    }
     rocks_value_release(snapshot->engine->db, &value);
     return rc;
 }
@@ -255,11 +259,16 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
 {
     const struct rocks_iter_options options = {
         .cf = ROCKS_LAYOUT_HISTORY, .view = snapshot->view, .bulk = true};
+    const struct rocks_iter_options value_options = {
+        .cf = ROCKS_LAYOUT_VALUES, .view = snapshot->view, .bulk = true};
     struct rocks_iter *iter = rocks_iter_create(snapshot->engine->db, &options);
+    struct rocks_iter *values = rocks_iter_create(snapshot->engine->db, &value_options);
     struct rocks_layout_key name;
     int rc = MS_OK;
 
-    if (iter == NULL) {
+    if (iter == NULL || values == NULL) {
+        rocks_iter_destroy(iter);
+        rocks_iter_destroy(values);
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid && rc == MS_OK;
@@ -280,11 +289,12 @@ static int export_history(const struct engine_snapshot *snapshot, const struct e
             rc = rocks_engine_corrupt(snapshot->engine, "a change in the history", err);
             break;
         }
-        rc = export_change(snapshot, &name, &change, sink, err);
+        rc = export_change(snapshot, &name, values, &change, sink, err);
     }
     if (rc == MS_OK) {
         rc = rocks_iter_status(iter, err);
     }
+    rocks_iter_destroy(values);
     rocks_iter_destroy(iter);
     return rc;
 }
@@ -332,7 +342,18 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
         return rc;
     }
     rocks_batch_put(engine->batch, ROCKS_LAYOUT_RECORDS, name, name_bytes, &slice, 1);
-    return install_write(engine, err);
+    if (name[0] != ENGINE_RECORD_CLUSTER_VERSION) {
+        return install_write(engine, err);
+    }
+    /* The records precede the changes, so this store has no values that need a conversion. */
+    rc = rocks_engine_write_batch(engine, err);
+    if (rc == MS_OK) {
+        rc = rocks_engine_check_version(engine, err);
+    }
+    if (rc == MS_OK && rocks_engine_separates(engine)) {
+        rocks_engine_finish_conversion(engine);
+    }
+    return rc;
 }
 
 static int install_key(void *ctx, const uint8_t *key, size_t key_bytes,

@@ -1,14 +1,16 @@
 /*
  * Layout of the key-value state in RocksDB.
  *
- * There are four column families. Numbers in keys are big-endian, so that they sort correctly as
+ * There are five column families. Numbers in keys are big-endian, so that they sort correctly as
  * bytes. Numbers in values are little-endian. "sub" is the sub-revision.
  *
  *   meta       "meta" -> the meta record; "conf" -> the encoded cluster configuration;
- *              "batch", number (8) -> one part of a large batch (see engine_staging.c)
+ *              "batch", number (8) -> one part of a large batch (see engine_staging.c);
+ *              "separation" -> the progress of the conversion (see engine_conversion.c)
  *   versions   key, revision, sub -> one version of a key (newest version first)
  *   history    revision, sub -> the key that changed
  *   records    name -> metadata record
+ *   default    revision, sub -> a large user value (called the values column family)
  *
  *   meta record      0  4  layout version (1)
  *                    4  4  1 if complete; 0 (unusable) while a snapshot is being installed;
@@ -24,15 +26,17 @@
  *                    .  2  terminator 00 01
  *                    .  8  revision, with all bits inverted
  *                    .  4  sub, with all bits inverted
- *   value            0  1  0, or 1 for a tombstone (which has no further fields)
+ *   value            0  1  0; 1 for a tombstone (which has no further fields); 2 if the user value
+ *                          is separated, which means that it is in the values column family
  *                    1  8  create revision
  *                    9  8  version
  *                   17  8  lease
- *                   25  .  the user value
+ *                   25  .  the user value, or its length (4) if it is separated
  *
  *   key in history   0  8  revision
  *                    8  4  sub
- *   value            0  1  flags: 1 = tombstone, 2 = the previous version is unknown
+ *   value            0  1  flags: 1 = tombstone, 2 = the previous version is unknown,
+ *                          4 = the previous version is too small to be separated
  *                    1  8  revision of the key's previous version, or 0 if there was none
  *                    9  4  sub of the key's previous version
  *                   13  .  the user key
@@ -40,8 +44,12 @@
  * The terminator 00 01 sorts before any continuation of a key (00 ff, or a byte from 01 up).
  * Encoded keys therefore sort like user keys, and no encoded key is a prefix of another.
  *
- * Rows in versions and history are never overwritten with different contents. Only the meta and
- * records column families are updated in place.
+ * Separated values and history flag 4 are written only from cluster version 3 on. The values are in
+ * RocksDB's default column family, which every database has, and the layout version is unchanged.
+ * Release 0.2.0 can therefore open any database far enough to read the cluster version.
+ *
+ * A row in versions is overwritten only to separate its value. Otherwise, only the meta and records
+ * column families are updated in place.
  */
 #ifndef METASTORE_STORAGED_ROCKS_LAYOUT_H
 #define METASTORE_STORAGED_ROCKS_LAYOUT_H
@@ -54,6 +62,7 @@
 #include "common/kv/kv.h"
 
 enum rocks_layout_cf {
+    ROCKS_LAYOUT_VALUES,
     ROCKS_LAYOUT_META,
     ROCKS_LAYOUT_VERSIONS,
     ROCKS_LAYOUT_HISTORY,
@@ -61,17 +70,27 @@ enum rocks_layout_cf {
     ROCKS_LAYOUT_CF_COUNT,
 };
 
-#define ROCKS_LAYOUT_VERSION     1
-#define ROCKS_LAYOUT_META_KEY    "meta"
-#define ROCKS_LAYOUT_CONF_KEY    "conf"
-#define ROCKS_LAYOUT_PART_PREFIX "batch"
-#define ROCKS_LAYOUT_META_BYTES  56
+#define ROCKS_LAYOUT_VERSION        1
+#define ROCKS_LAYOUT_META_KEY       "meta"
+#define ROCKS_LAYOUT_CONF_KEY       "conf"
+#define ROCKS_LAYOUT_SEPARATION_KEY "separation"
+#define ROCKS_LAYOUT_PART_PREFIX    "batch"
+#define ROCKS_LAYOUT_META_BYTES     56
 
 #define ROCKS_LAYOUT_REV_BYTES    12
 #define ROCKS_LAYOUT_END_BYTES    2
 #define ROCKS_LAYOUT_HEADER_BYTES 25
 #define ROCKS_LAYOUT_KEY_BYTES_MAX \
     (2 * MS_KEY_BYTES_MAX + ROCKS_LAYOUT_END_BYTES + ROCKS_LAYOUT_REV_BYTES)
+
+/* Length of a row in the versions column family whose user value is separated. */
+#define ROCKS_LAYOUT_REFERENCE_BYTES (ROCKS_LAYOUT_HEADER_BYTES + 4)
+
+/*
+ * User values of at least this size are separated. A smaller value costs less to scan past than to
+ * look up. Never lower this limit: physical compaction relies on it for existing rows.
+ */
+#define ROCKS_LAYOUT_LARGE_BYTES 1024
 
 struct rocks_layout_meta {
     struct ms_store_meta meta;
@@ -140,9 +159,20 @@ int rocks_layout_rev_of(const uint8_t *src, size_t bytes, uint64_t *revision, ui
 size_t rocks_layout_encode_header(const struct ms_kv *kv, bool tombstone,
                                   uint8_t dst[ROCKS_LAYOUT_HEADER_BYTES]);
 
+/* Encodes the complete value in the versions column family for a separated user value. */
+void rocks_layout_encode_reference(const struct ms_kv *kv,
+                                   uint8_t dst[ROCKS_LAYOUT_REFERENCE_BYTES]);
+
+/* Returns true if `kv`, a decoded version, has a separated value that has not been read yet. */
+static inline bool rocks_layout_is_separated(const struct ms_kv *kv)
+{
+    return kv->value == NULL && kv->value_bytes > 0;
+}
+
 /*
  * Decodes a value of the versions column family. The key and mod revision of *out are not filled
- * in. Returns MS_ECORRUPT if the value is malformed.
+ * in. If the user value is separated, out->value is NULL and out->value_bytes is its length.
+ * Returns MS_ECORRUPT if the value is malformed.
  */
 int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *out,
                                 bool *tombstone);
@@ -154,6 +184,7 @@ int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *
 struct rocks_layout_prev {
     bool tombstone;
     bool is_known; /* False if the previous version is unknown. `revision` and `sub` are then 0. */
+    bool is_small; /* True if the previous version is known to have no separated value. */
     uint64_t revision; /* Revision of the key's previous version, or 0 if there was none. */
     uint32_t sub;
 };
@@ -168,7 +199,7 @@ void rocks_layout_encode_prev(const struct rocks_layout_prev *prev,
 int rocks_layout_decode_prev(const uint8_t *src, size_t bytes, struct rocks_layout_prev *out,
                              const uint8_t **key, size_t *key_bytes);
 
-/* Encodes a key of the history column family into `dst`. */
+/* Encodes a key of the history or values column family into `dst`. */
 void rocks_layout_history_key(uint64_t revision, uint32_t sub, uint8_t dst[ROCKS_LAYOUT_REV_BYTES]);
 
 /* Decodes a key of the history column family. Returns MS_ECORRUPT if the length is wrong. */

@@ -2,7 +2,8 @@
  * Differential test: applies the same random commands to both engines and to a simple reference
  * model. All three must produce the same results and the same data at every revision, and the
  * engines must have the same hashes. The test also restarts the engines, and uses snapshots to move
- * each engine's state to the other kind of engine.
+ * each engine's state to the other kind of engine. A third of the way through, the cluster version
+ * is raised, and the RocksDB engine starts to separate large values.
  *
  * The environment variable MS_OPERATIONS sets the number of operations.
  */
@@ -339,6 +340,7 @@ Test(rocks_differential, both_engines_give_the_same_results)
     const char *given = getenv("MS_OPERATIONS");
     uint64_t wanted = given != NULL ? strtoull(given, NULL, 10) : OPERATIONS_DEFAULT;
     static struct pair pair;
+    bool is_raised = false;
 
     pair.random.numbers = fixture_random_init("both_engines_give_the_same_results");
     pair.random.reference = &pair.reference;
@@ -352,6 +354,11 @@ Test(rocks_differential, both_engines_give_the_same_results)
         pair.next_seq[i] = 1;
     }
     while (pair.operations < wanted) {
+        if (!is_raised && pair.operations >= wanted / 3) {
+            is_raised = true;
+            fixture_store_version_3(pair.sides[0].engine);
+            fixture_store_version_3(pair.sides[1].engine);
+        }
         apply_on_both(&pair);
         compare(&pair);
         run_housekeeping(&pair);

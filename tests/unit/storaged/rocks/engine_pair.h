@@ -109,6 +109,18 @@ static inline bool sum_kv(void *ctx, const struct ms_kv *kv)
     return --sum->left > 0;
 }
 
+/* Range callback that adds everything about a key except the bytes of its value to a checksum. */
+static inline bool sum_without_value(void *ctx, const struct ms_kv *kv)
+{
+    const uint64_t fields[] = {kv->value_bytes, kv->create_revision, kv->mod_revision,
+                               kv->version,     kv->lease,           kv->sub};
+    struct sum *sum = ctx;
+
+    sum_bytes(sum, kv->key, kv->key_bytes);
+    sum_bytes(sum, (const uint8_t *)fields, sizeof(fields));
+    return --sum->left > 0;
+}
+
 /* Record callback that adds a metadata record to a checksum. */
 static inline int sum_record(void *ctx, const uint8_t *name, size_t name_bytes,
                              const uint8_t *value, size_t value_bytes, struct ms_err *err)
@@ -148,9 +160,11 @@ static inline void compare_range(struct pair *pair)
         range.prefix = to.data;
         range.prefix_bytes = below(&pair->random, to.bytes + 1);
     }
+    range.without_values = one_in(&pair->random, 3);
     for (size_t i = 0; i < SIDES; i++) {
         sums[i] = (struct sum){.left = limit};
-        rc[i] = engine_range(pair->sides[i].engine, &range, sum_kv, &sums[i], NULL);
+        rc[i] = engine_range(pair->sides[i].engine, &range,
+                             range.without_values ? sum_without_value : sum_kv, &sums[i], NULL);
     }
     cr_assert_eq(rc[0], rc[1]);
     cr_assert_eq(sums[0].left, sums[1].left);

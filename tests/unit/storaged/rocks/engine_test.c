@@ -48,6 +48,10 @@ static void write_until_killed(const char *dir, int durable_fd)
     }
     MUST(apply_create(engine, &apply, err));
     for (uint64_t i = 1;; i++) {
+        if (i == 450) {
+            /* Start to separate large values shortly before the first flush. */
+            fixture_store_version_3(engine);
+        }
         apply_numbered(engine, apply);
         MUST(engine_compact_step(engine, 20, &more, err));
         if (i % 40 == 0) {

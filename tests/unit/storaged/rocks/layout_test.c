@@ -163,12 +163,35 @@ Test(rocks_layout, records_round_trip_and_malformed_records_are_rejected)
     cr_assert(tombstone);
 }
 
+Test(rocks_layout, references_to_separated_values_round_trip)
+{
+    const struct ms_kv kv = {.value_bytes = 70000, .create_revision = 3, .version = 4, .lease = 5};
+    uint8_t row[ROCKS_LAYOUT_REFERENCE_BYTES + 1] = {0};
+    const size_t bytes = ROCKS_LAYOUT_REFERENCE_BYTES;
+    struct ms_kv back;
+    bool tombstone = true;
+
+    rocks_layout_encode_reference(&kv, row);
+    cr_assert_eq(rocks_layout_decode_version(row, bytes, &back, &tombstone), MS_OK);
+    cr_assert_not(tombstone);
+    cr_assert(rocks_layout_is_separated(&back));
+    cr_assert_eq(back.value_bytes, 70000);
+    cr_assert_eq(back.create_revision, 3);
+    cr_assert_eq(back.version, 4);
+    cr_assert_eq(back.lease, 5);
+    cr_assert_eq(rocks_layout_decode_version(row, bytes - 1, &back, &tombstone), MS_ECORRUPT);
+    cr_assert_eq(rocks_layout_decode_version(row, bytes + 1, &back, &tombstone), MS_ECORRUPT);
+    memset(row + ROCKS_LAYOUT_HEADER_BYTES, 0, 4);
+    cr_assert_eq(rocks_layout_decode_version(row, bytes, &back, &tombstone), MS_ECORRUPT);
+}
+
 Test(rocks_layout, history_values_round_trip)
 {
     static const struct rocks_layout_prev cases[] = {
         {.is_known = true},
         {.is_known = true, .revision = 5, .sub = 7},
         {.is_known = true, .tombstone = true, .revision = UINT64_MAX, .sub = UINT32_MAX},
+        {.is_known = true, .is_small = true, .revision = 5},
         {.tombstone = true},
         {.is_known = false},
     };
@@ -183,6 +206,7 @@ Test(rocks_layout, history_values_round_trip)
         cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes), MS_OK);
         cr_assert_eq(found.tombstone, cases[i].tombstone);
         cr_assert_eq(found.is_known, cases[i].is_known);
+        cr_assert_eq(found.is_small, cases[i].is_small);
         cr_assert_eq(found.revision, cases[i].revision);
         cr_assert_eq(found.sub, cases[i].sub);
         cr_assert_eq(key_bytes, 3);
@@ -190,7 +214,7 @@ Test(rocks_layout, history_values_round_trip)
     }
     cr_assert_eq(rocks_layout_decode_prev(data, ROCKS_LAYOUT_PREV_BYTES, &found, &key, &key_bytes),
                  MS_ECORRUPT, "a history value without a key must be rejected");
-    data[0] = 4;
+    data[0] = 8;
     cr_assert_eq(rocks_layout_decode_prev(data, sizeof(data), &found, &key, &key_bytes),
                  MS_ECORRUPT);
 }
