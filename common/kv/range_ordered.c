@@ -161,6 +161,7 @@ static int count_remaining(struct ordered *ordered, const struct ms_scan *bounds
     rest.from_bytes = ordered->last_bytes;
     rest.after = true;
     rest.keys_only = true;
+    rest.skipped_keys = &query->summary.count;
     rc = query->kv_reader->walk(query->kv_reader->ctx, &rest, on_remaining_key, ordered);
     if (rc == MS_OK && ordered->total > 0) {
         query->summary.count = ordered->total;

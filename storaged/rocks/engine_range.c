@@ -39,8 +39,11 @@ static void set_end(const struct ms_scan *range, struct rocks_layout_key *end)
     }
 }
 
-static bool has_prefix(const struct rocks_layout_key *prefix, const uint8_t *key, size_t bytes)
+static bool has_prefix(const struct rocks_layout_key *prefix, const struct rocks_iter *iter)
 {
+    size_t bytes = 0;
+    const uint8_t *key = rocks_iter_key(iter, &bytes);
+
     return bytes >= prefix->prefix_bytes && memcmp(key, prefix->data, prefix->prefix_bytes) == 0;
 }
 
@@ -145,10 +148,83 @@ static int split_key(struct rocks_engine *engine, size_t *key_bytes, struct ms_e
                : rocks_engine_corrupt(engine, "a key", err);
 }
 
-static int walk(struct rocks_engine *engine, const struct ms_scan *range,
-                bool (*visit)(void *ctx, const struct ms_kv *kv), void *ctx, struct ms_err *err)
+/* A scan in progress. */
+struct walk {
+    struct rocks_engine *engine;
+    const struct ms_scan *range;
+    bool (*visit)(void *ctx, const struct ms_kv *kv);
+    void *ctx;
+    size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
+    /* True once the scan may skip buckets of the count index. It is then in bucket `bucket`. */
+    bool may_skip;
+    size_t bucket;
+};
+
+/*
+ * If the current key is the first that the scan finds in its bucket of the count index, counts the
+ * whole buckets from there on whose counts are valid for the scan. Returns the first bucket that
+ * must be scanned, or NULL if no bucket was skipped.
+ */
+static const struct rocks_count_bucket *skip_buckets(struct walk *walk)
 {
-    uint64_t revision = range->revision == 0 ? UINT64_MAX : range->revision;
+    const struct rocks_engine *engine = walk->engine;
+    const struct rocks_count_index *counts = &engine->counts;
+    const struct ms_scan *range = walk->range;
+    const uint64_t revision = range->revision != 0 ? range->revision : engine->meta.meta.revision;
+    size_t first;
+
+    if (!walk->may_skip ||
+        !rocks_count_index_is_past(counts, walk->bucket, engine->found_key, walk->key_bytes)) {
+        return NULL;
+    }
+    first = rocks_count_index_find(counts, engine->found_key, walk->key_bytes);
+    for (walk->bucket = first;
+         walk->bucket + 1 < counts->count && counts->buckets[walk->bucket]->since <= revision &&
+         (range->to == NULL ||
+          rocks_count_index_is_past(counts, walk->bucket, range->to, range->to_bytes));
+         walk->bucket++) {
+        *range->skipped_keys += counts->buckets[walk->bucket]->keys;
+    }
+    return walk->bucket > first ? counts->buckets[walk->bucket] : NULL;
+}
+
+/*
+ * Passes the current key to the visitor. `kv` is NULL if the key does not exist at the revision of
+ * the scan. Returns MS_EAGAIN if the visitor ends the scan.
+ */
+static int visit_key(struct walk *walk, struct ms_kv *kv, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct ms_scan *range = walk->range;
+
+    if (kv == NULL) {
+        const struct ms_kv deleted = {.key = engine->found_key, .key_bytes = walk->key_bytes};
+
+        return !range->include_deleted || walk->visit(walk->ctx, &deleted) ? MS_OK : MS_EAGAIN;
+    }
+    kv->key = engine->found_key;
+    kv->key_bytes = walk->key_bytes;
+    if (range->keys_only) {
+        kv->value_bytes = 0;
+    } else if (!range->without_values) {
+        const int rc = rocks_engine_load_value(engine, kv, true, err);
+
+        if (rc != MS_OK) {
+            return rc;
+        }
+    }
+    if (!walk->may_skip && range->skipped_keys != NULL && range->prefix == NULL) {
+        walk->may_skip = true;
+        walk->bucket = rocks_count_index_find(&engine->counts, kv->key, kv->key_bytes);
+    }
+    return walk->visit(walk->ctx, kv) ? MS_OK : MS_EAGAIN;
+}
+
+static int walk_range(struct walk *walk, struct ms_err *err)
+{
+    struct rocks_engine *engine = walk->engine;
+    const struct ms_scan *range = walk->range;
+    const uint64_t revision = range->revision == 0 ? UINT64_MAX : range->revision;
     struct rocks_iter *iter = engine->range_iter;
     struct rocks_version version;
     /* Encoded prefix of the keys to visit. An empty prefix matches every key. */
@@ -158,13 +234,11 @@ static int walk(struct rocks_engine *engine, const struct ms_scan *range,
     rocks_layout_escape_key(&prefix, range->prefix,
                             range->prefix == NULL ? 0 : range->prefix_bytes);
     for (valid = walk_start(engine, iter, range, &prefix); valid;) {
-        size_t bytes = 0;
-        const uint8_t *key = rocks_iter_key(iter, &bytes);
-        size_t key_bytes = 0;
+        const struct rocks_count_bucket *resume;
         bool has_version;
         int rc;
 
-        if (!has_prefix(&prefix, key, bytes)) {
+        if (prefix.prefix_bytes > 0 && !has_prefix(&prefix, iter)) {
             return MS_OK;
         }
         rc = walk_to_revision(engine, iter, revision, &version, err);
@@ -172,24 +246,19 @@ static int walk(struct rocks_engine *engine, const struct ms_scan *range,
             return rc;
         }
         has_version = rc == MS_OK;
-        rc = split_key(engine, &key_bytes, err);
+        rc = split_key(engine, &walk->key_bytes, err);
         if (rc != MS_OK) {
             return rc;
         }
-        if (has_version && !version.rev.tombstone) {
-            version.kv.key = engine->found_key;
-            version.kv.key_bytes = key_bytes;
-            if (range->keys_only) {
-                version.kv.value_bytes = 0;
-            } else if (!range->without_values) {
-                rc = rocks_engine_load_value(engine, &version.kv, true, err);
-            }
-            if (rc != MS_OK || !visit(ctx, &version.kv)) {
-                return rc;
-            }
-        } else if (range->include_deleted &&
-                   !visit(ctx, &(struct ms_kv){.key = engine->found_key, .key_bytes = key_bytes})) {
-            return MS_OK;
+        resume = skip_buckets(walk);
+        if (resume != NULL) {
+            rocks_layout_set_key(&engine->seek_key, resume->start, resume->start_bytes);
+            valid = rocks_iter_seek(iter, engine->seek_key.data, engine->seek_key.prefix_bytes);
+            continue;
+        }
+        rc = visit_key(walk, has_version && !version.rev.tombstone ? &version.kv : NULL, err);
+        if (rc != MS_OK) {
+            return rc == MS_EAGAIN ? MS_OK : rc;
         }
         valid = has_version ? walk_next(engine, iter) : rocks_iter_valid(iter);
     }
@@ -202,6 +271,7 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
 {
     struct rocks_engine *engine = (struct rocks_engine *)base;
     struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_VERSIONS};
+    struct walk walk = {.engine = engine, .range = range, .visit = visit, .ctx = ctx};
     int rc = check_range(engine, range, err);
 
     if (rc != MS_OK) {
@@ -217,5 +287,5 @@ int rocks_engine_range(struct engine *base, const struct ms_scan *range,
     if (engine->range_iter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a RocksDB iterator");
     }
-    return walk(engine, range, visit, ctx, err);
+    return walk_range(&walk, err);
 }

@@ -427,6 +427,9 @@ int rocks_engine_install_finish(struct engine *base, const struct engine_snapsho
     engine->meta = (struct rocks_layout_meta){
         .meta = info->meta, .compacted_to = info->compacted_to, .complete = true};
     rc = rocks_engine_write_batch(engine, err);
+    if (rc == MS_OK) {
+        rc = rocks_engine_reset_counts(engine, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }

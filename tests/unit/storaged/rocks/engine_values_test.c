@@ -199,11 +199,11 @@ Test(rocks_values, conversion_waits_for_snapshots_and_for_disk_space)
     rocks()->reserve_bytes = 0;
     MUST(engine_tick(store.engine, err));
     engine_stats(store.engine, &stats);
-    cr_assert(stats.conversion_is_due);
+    cr_assert(stats.has_maintenance);
     finish_conversion();
     cr_assert_eq(count_rows().large_inline, 0);
     engine_stats(store.engine, &stats);
-    cr_assert_not(stats.conversion_is_due);
+    cr_assert_not(stats.has_maintenance);
 }
 
 Test(rocks_values, an_installed_snapshot_needs_no_conversion)
