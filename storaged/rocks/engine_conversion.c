@@ -70,6 +70,7 @@ static int load_progress(struct rocks_engine *engine, struct ms_err *err)
         memcpy(conversion->next, row.data + 1, conversion->next_bytes);
         /* The amount that was replaced before the restart is unknown. Assume that there is some. */
         conversion->replaced_bytes = 1;
+        conversion->was_needed = true;
     }
     rocks_value_release(engine->db, &row);
     return rc;

@@ -162,5 +162,6 @@ void rocks_setup_update_metrics(const struct engine *engine, struct rocks_setup_
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_RUNNING_COMPACTIONS, stats.running_compactions);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_PENDING_BYTES, stats.pending_compaction_bytes);
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_STOPPED, stats.writes_stopped);
+    ms_metrics_set(metrics, MS_METRIC_ROCKSDB_CONVERTING, rocks_engine_is_converting(engine));
     ms_metrics_set(metrics, MS_METRIC_ROCKSDB_ERRORS, stats.background_errors);
 }

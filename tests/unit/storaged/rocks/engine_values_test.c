@@ -78,7 +78,8 @@ static void write_keys(size_t count)
 static void check_keys(void)
 {
     for (size_t n = 0; n < KEYS; n++) {
-        model_check_key(&store.model, store.engine, n, n % 2 == 0 ? 0 : random_revision(&store));
+        model_check_key(&store.model, store.engine, n,
+                        n % 2 == 0 ? store.model.revision : random_revision(&store));
     }
     (void)history_length(store.engine);
 }
