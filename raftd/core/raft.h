@@ -485,6 +485,7 @@ struct raft_options {
      *   - A node that cannot campaign still responds to a leader of an earlier term.
      *   - A leader that has removed itself confirms reads with the remaining voters.
      *   - Responses sent before a member was removed and added again are ignored.
+     *   - A voter's ReadIndex request counts toward the quorum that confirms it.
      */
     bool etcd_rules_only;
     enum raft_read_mode read_mode;

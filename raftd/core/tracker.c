@@ -136,6 +136,27 @@ uint64_t tracker_reads_confirmed(const struct tracker *tracker)
                                   read_acked_of, tracker);
 }
 
+struct assumed_acks {
+    const struct tracker *tracker;
+    const node_id *ids;
+};
+
+static uint64_t read_acked_or_assumed(const void *ctx, node_id id)
+{
+    const struct assumed_acks *assumed = ctx;
+
+    return id == assumed->ids[0] || id == assumed->ids[1] ? UINT64_MAX
+                                                          : read_acked_of(assumed->tracker, id);
+}
+
+uint64_t tracker_reads_confirmed_with(const struct tracker *tracker, const node_id ids[static 2])
+{
+    const struct assumed_acks assumed = {.tracker = tracker, .ids = ids};
+
+    return quorum_joint_committed(&tracker->conf.voters, &tracker->conf.voters_outgoing,
+                                  read_acked_or_assumed, &assumed);
+}
+
 static enum quorum_vote active_of(const void *ctx, node_id id)
 {
     const struct progress *progress = tracker_get(ctx, id);

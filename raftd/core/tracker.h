@@ -65,6 +65,11 @@ raft_index tracker_committed(const struct tracker *tracker);
  * these rounds to confirm ReadIndex requests.
  */
 uint64_t tracker_reads_confirmed(const struct tracker *tracker);
+/*
+ * Like tracker_reads_confirmed(), but assumes that two members have acknowledged every round.
+ * Returns UINT64_MAX if those members are a quorum by themselves.
+ */
+uint64_t tracker_reads_confirmed_with(const struct tracker *tracker, const node_id ids[static 2]);
 
 /* Returns true if a quorum of voters has been active since the last quorum check. */
 bool tracker_quorum_active(const struct tracker *tracker);

@@ -119,6 +119,57 @@ Test(raft_reads, thesis_6_4_follower_asks_the_leader)
     fixture_fini(&f);
 }
 
+/* Sends a read from member `id` to the leader, which is member 1, and delivers nothing else. */
+static void forward_read(node_id id, uint64_t seq)
+{
+    cr_assert_eq(read_on(id, seq), MS_OK);
+    fixture_flush(&f, id);
+    cr_assert_eq(fixture_deliver(&f, f.queued - 1), MS_OK);
+    fixture_flush(&f, 1);
+}
+
+Test(raft_reads, leader_and_sender_are_a_quorum_of_three)
+{
+    start(3);
+    fixture_elect(&f, 1);
+    forward_read(3, 4);
+    cr_assert_eq(fixture_count(&f, RAFT_MSG_READ_INDEX_RESP, 3), 1);
+    cr_assert_eq(fixture_count(&f, RAFT_MSG_HEARTBEAT, 2), 0);
+    fixture_fini(&f);
+}
+
+Test(raft_reads, leader_and_sender_need_one_more_of_five)
+{
+    start(5);
+    fixture_elect(&f, 1);
+    fixture_isolate(&f, 2, true);
+    fixture_isolate(&f, 4, true);
+    fixture_isolate(&f, 5, true);
+    forward_read(3, 4);
+    fixture_run(&f);
+    cr_assert_eq(fixture_node(&f, 3)->read_count, 0, "the sender must not count twice");
+
+    /* Member 2 acknowledges the next round, but the sender's acknowledgment is not delivered. */
+    fixture_isolate(&f, 2, false);
+    fixture_tick(&f, 1, 1);
+    fixture_flush(&f, 1);
+    for (size_t at = 0; at < f.queued;) {
+        if (f.queue[at].to == 3) {
+            at++;
+        } else {
+            (void)fixture_deliver(&f, at);
+            fixture_flush(&f, 2);
+            fixture_flush(&f, 1);
+        }
+    }
+    cr_assert_eq(fixture_count(&f, RAFT_MSG_READ_INDEX_RESP, 3), 1);
+    fixture_isolate(&f, 4, false);
+    fixture_tick(&f, 1, 1);
+    fixture_run(&f);
+    cr_assert_eq(fixture_node(&f, 3)->read_count, 1, "the read must get only one response");
+    fixture_fini(&f);
+}
+
 Test(raft_reads, without_a_leader_a_read_is_rejected)
 {
     start(3);
