@@ -1,6 +1,12 @@
 #include "apid/store/barrier.h"
 
 #include <assert.h>
+#include <string.h>
+
+/* READ_INDEX requests overlap only if a response takes at least this long. */
+#define OVERLAP_MIN_NS UINT64_C(5000000)
+/* This many overlapping requests are sent without a pause. */
+#define OVERLAP_BURST 8
 
 static struct barrier_read *op_of(struct ms_queue_node *node)
 {
@@ -188,6 +194,68 @@ static void serve_applied(struct barrier *barrier, raft_index applied)
     ms_queue_append_all(rest, &due);
 }
 
+/*
+ * Returns true if another READ_INDEX may be sent now.
+ *
+ * On a fast network, new reads wait for the outstanding request and then share the next one, which
+ * saves CPU time. Between data centers, that wait would add up to a whole round trip. Requests
+ * therefore overlap there, and are spaced so that a burst of reads cannot use up all of them.
+ */
+static bool may_request_index(const struct barrier *barrier)
+{
+    const size_t count = barrier->request_count;
+
+    if (count == 0) {
+        return true;
+    }
+    if (barrier->response_ns < OVERLAP_MIN_NS || count == BARRIER_REQUESTS_MAX) {
+        return false;
+    }
+    return count < OVERLAP_BURST ||
+           barrier->port.now(barrier->port.ctx).ns - barrier->requests[count - 1].sent_at.ns >=
+               barrier->response_ns / (BARRIER_REQUESTS_MAX - OVERLAP_BURST);
+}
+
+static void request_index(struct barrier *barrier)
+{
+    const uint64_t id = barrier->last_request + 1;
+    struct ms_queue_node *node;
+
+    if (!barrier->port.request_index(barrier->port.ctx, id)) {
+        return;
+    }
+    barrier->last_request = id;
+    barrier->requests[barrier->request_count++] =
+        (struct barrier_request){.id = id, .sent_at = barrier->port.now(barrier->port.ctx)};
+    while ((node = ms_queue_first(&barrier->for_index_request)) != NULL) {
+        ms_queue_remove(node);
+        op_of(node)->request = id;
+        ms_queue_append(&barrier->for_index_response, node);
+    }
+}
+
+/* Forgets a READ_INDEX and all earlier ones. Returns false if the request is not outstanding. */
+static bool complete_request(struct barrier *barrier, uint64_t id)
+{
+    size_t at = 0;
+    uint64_t took_ns;
+
+    while (at < barrier->request_count && barrier->requests[at].id != id) {
+        at++;
+    }
+    if (at == barrier->request_count) {
+        return false;
+    }
+    took_ns = barrier->port.now(barrier->port.ctx).ns - barrier->requests[at].sent_at.ns;
+    barrier->response_ns = took_ns < barrier->response_ns
+                               ? took_ns
+                               : barrier->response_ns + (took_ns - barrier->response_ns) / 4;
+    barrier->request_count -= at + 1;
+    memmove(barrier->requests, barrier->requests + at + 1,
+            barrier->request_count * sizeof(barrier->requests[0]));
+    return true;
+}
+
 void barrier_pump(struct barrier *barrier)
 {
     raft_index applied;
@@ -195,10 +263,8 @@ void barrier_pump(struct barrier *barrier)
     if (!ms_queue_is_empty(&barrier->for_applied) && get_applied(barrier, &applied)) {
         serve_applied(barrier, applied);
     }
-    if (barrier->index_request == 0 && !ms_queue_is_empty(&barrier->for_index_request) &&
-        barrier->port.request_index(barrier->port.ctx, barrier->last_request + 1)) {
-        barrier->index_request = ++barrier->last_request;
-        ms_queue_append_all(&barrier->for_index_response, &barrier->for_index_request);
+    if (!ms_queue_is_empty(&barrier->for_index_request) && may_request_index(barrier)) {
+        request_index(barrier);
     }
     if (barrier->applied_request == 0 && !ms_queue_is_empty(&barrier->for_applied) &&
         barrier->port.wait_applied(barrier->port.ctx, barrier->last_request + 1,
@@ -213,12 +279,15 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
     struct ms_queue_node *node;
     raft_index applied;
 
-    if (request != barrier->index_request) {
+    if (!complete_request(barrier, request)) {
         return;
     }
-    barrier->index_request = 0;
     ms_queue_init(&released);
-    ms_queue_append_all(&released, &barrier->for_index_response);
+    while ((node = ms_queue_first(&barrier->for_index_response)) != NULL &&
+           op_of(node)->request <= request) {
+        ms_queue_remove(node);
+        ms_queue_append(&released, node);
+    }
     while ((node = ms_queue_first(&released)) != NULL) {
         ms_queue_remove(node);
         if (reason == 0 && barrier->port.on_index != NULL) {
@@ -249,7 +318,7 @@ void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index 
 
 void barrier_on_raft_replaced(struct barrier *barrier)
 {
-    barrier->index_request = 0;
+    barrier->request_count = 0;
     /*
      * Requeue the reads that were waiting for a READ_INDEX response, ahead of newer reads. The next
      * READ_INDEX request will cover them.

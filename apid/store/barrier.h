@@ -25,6 +25,9 @@
 #include "common/queue.h"
 #include "common/types.h"
 
+/* Maximum number of READ_INDEX requests that are outstanding at a time. */
+#define BARRIER_REQUESTS_MAX 32
+
 /*
  * A read that is queued until the store is ready to serve it. This struct is embedded in the
  * caller's request, and must be removed from the queue before it is freed.
@@ -38,6 +41,7 @@ struct barrier_read {
      * instead of sending a ReadIndex request; see barrier_check_from()
      */
     raft_index from;
+    uint64_t request; /* id of the READ_INDEX that covers this read */
     bool serializable;
 };
 
@@ -80,6 +84,12 @@ struct barrier_port {
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
 };
 
+/* An outstanding READ_INDEX. */
+struct barrier_request {
+    uint64_t id;
+    struct ms_instant sent_at;
+};
+
 struct barrier {
     struct barrier_port port;
     enum ms_read_mode mode;
@@ -93,11 +103,13 @@ struct barrier {
 
     struct ms_queue for_store;         /* reads waiting for the store to open */
     struct ms_queue for_index_request; /* reads waiting for the next READ_INDEX to be sent */
-    /* reads waiting for the response to the outstanding READ_INDEX */
+    /* reads waiting for the response to a READ_INDEX, in the order of the requests */
     struct ms_queue for_index_response;
     struct ms_queue for_applied; /* reads waiting until their index is applied */
-    uint64_t index_request;      /* id of the outstanding READ_INDEX, or 0 */
-    uint64_t applied_request;    /* id of the outstanding WAIT_APPLIED, or 0 */
+    struct barrier_request requests[BARRIER_REQUESTS_MAX]; /* oldest first */
+    size_t request_count;
+    uint64_t response_ns;     /* time that a READ_INDEX takes; it rises slowly and falls at once */
+    uint64_t applied_request; /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
 };
 
@@ -148,8 +160,8 @@ void barrier_remove(struct barrier_read *op);
 void barrier_pump(struct barrier *barrier);
 
 /*
- * Handles READ_READY, raftd's response to a READ_INDEX request. Responses to outdated requests are
- * ignored.
+ * Handles READ_READY, raftd's response to a READ_INDEX request. The response also applies to all
+ * earlier requests. Responses to outdated requests are ignored.
  */
 void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index index, uint32_t reason);
 
@@ -159,7 +171,7 @@ void barrier_on_ready(struct barrier *barrier, uint64_t request, raft_index inde
  */
 void barrier_on_wait_done(struct barrier *barrier, uint64_t request, raft_index applied);
 
-/* Handles a raftd restart. The next barrier_pump() repeats the outstanding READ_INDEX. */
+/* Handles a raftd restart. The next barrier_pump() repeats the outstanding READ_INDEX requests. */
 void barrier_on_raft_replaced(struct barrier *barrier);
 
 /* Handles a storaged restart. The next barrier_pump() repeats the outstanding WAIT_APPLIED. */

@@ -484,3 +484,48 @@ Test(barrier, waiting_store_receives_the_index_on_open)
     cr_assert(world.served[0]);
     cr_assert_eq(world.ops[0].index, 55);
 }
+
+/* Starts a follower whose first read index took 100 ms. Uses read 0. */
+static void start_far_from_the_leader(void)
+{
+    world_start(MS_READ_SAFE);
+    barrier_on_store_opened(&world.barrier, 0, true);
+    arrive(0, false);
+    barrier_pump(&world.barrier);
+    world.now_ns += 100000000;
+    barrier_on_ready(&world.barrier, world.index_request, 10, 0);
+}
+
+Test(barrier, requests_overlap_on_a_slow_network)
+{
+    uint64_t requests[4];
+
+    start_far_from_the_leader();
+    for (size_t i = 1; i <= 3; i++) {
+        arrive(i, false);
+        barrier_pump(&world.barrier);
+        cr_assert_eq(world.index_request_count, i + 1);
+        requests[i] = world.index_request;
+    }
+    barrier_on_ready(&world.barrier, requests[2], 10, 0);
+    cr_assert(world.served[1] && world.served[2]);
+    barrier_on_ready(&world.barrier, requests[1], 10, 0);
+    cr_assert_not(world.served[3], "a read must not use an index that was requested before it");
+    barrier_on_ready(&world.barrier, requests[3], 10, 0);
+    cr_assert(world.served[3]);
+}
+
+Test(barrier, overlapping_requests_are_spaced_and_bounded)
+{
+    start_far_from_the_leader();
+    for (unsigned step = 0; step < 200; step++) {
+        if (step == 100) {
+            cr_assert_lt(world.index_request_count, BARRIER_REQUESTS_MAX / 2);
+        }
+        world.now_ns += step < 100 ? 1 : 10000000;
+        arrive(1, false);
+        barrier_pump(&world.barrier);
+        barrier_remove(&world.ops[1]);
+    }
+    cr_assert_eq(world.index_request_count, 1 + BARRIER_REQUESTS_MAX);
+}
