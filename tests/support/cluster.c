@@ -56,7 +56,11 @@ static void prepare(struct cluster *cluster, size_t position)
     member->is_initial_member = position < cluster->initial_members;
     if (cluster_can_cut(cluster)) {
         cluster_network_peer_address(position, peer_host);
-        cluster_network_client_address(position, member->api_host);
+        if (cluster->network.has_one_address) {
+            cluster_network_peer_address(position, member->api_host);
+        } else {
+            cluster_network_client_address(position, member->api_host);
+        }
         node->port = API_PORT;
     } else {
         (void)snprintf(member->api_host, sizeof(member->api_host), "127.0.0.1");
@@ -73,20 +77,34 @@ static void prepare(struct cluster *cluster, size_t position)
     member->prepared = true;
 }
 
-void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
-                  const char *const *arguments)
+static void prepare_all(struct cluster *cluster, size_t initial_members, size_t node_count,
+                        const char *const *arguments)
 {
     check_that(initial_members <= node_count && node_count <= CLUSTER_NODES_MAX, "%zu nodes",
                node_count);
-    memset(cluster, 0, sizeof(*cluster));
     cluster->initial_members = initial_members;
     cluster->node_count = node_count;
     cluster->arguments = arguments;
-    (void)cluster_network_create(&cluster->network, node_count, &cluster->cannot_cut_reason);
     for (size_t i = 0; i < node_count; i++) {
         prepare(cluster, i);
     }
     write_key(cluster);
+}
+
+void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
+                  const char *const *arguments)
+{
+    memset(cluster, 0, sizeof(*cluster));
+    (void)cluster_network_create(&cluster->network, node_count, &cluster->cannot_cut_reason);
+    prepare_all(cluster, initial_members, node_count, arguments);
+}
+
+void cluster_init_on(struct cluster *cluster, size_t initial_members,
+                     const struct cluster_network *network, const char *const *arguments)
+{
+    memset(cluster, 0, sizeof(*cluster));
+    cluster->network = *network;
+    prepare_all(cluster, initial_members, network->count, arguments);
 }
 
 void cluster_fini(struct cluster *cluster, bool passed)

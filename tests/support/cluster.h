@@ -72,6 +72,10 @@ struct cluster {
 void cluster_init(struct cluster *cluster, size_t initial_members, size_t node_count,
                   const char *const *arguments);
 
+/* Like cluster_init(), for one node in each namespace of `network`. Takes over its descriptors. */
+void cluster_init_on(struct cluster *cluster, size_t initial_members,
+                     const struct cluster_network *network, const char *const *arguments);
+
 /* Kills all nodes and removes their files. Prints every node's log unless passed is true. */
 void cluster_fini(struct cluster *cluster, bool passed);
 

@@ -20,6 +20,8 @@ struct cluster_network {
     size_t count;
     int test_ns_fd; /* The test's network namespace, or -1 if namespaces are not in use. */
     int node_fd[CLUSTER_NETWORK_MAX]; /* Network namespace of each node, indexed by position. */
+    /* True if clients use the peer addresses, as in the emulated network of tests/zones/. */
+    bool has_one_address;
 };
 
 /*
