@@ -51,12 +51,35 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
     detector->target_since = now;
 }
 
+static void update_staleness(struct outage_detector *detector, const struct store_health *health,
+                             struct ms_instant now)
+{
+    if (detector->current_at.ns == 0) {
+        detector->current_at = now;
+        detector->stale_target_at = now;
+    }
+    if (!health->is_open || health->applied < detector->stale_target) {
+        return;
+    }
+    detector->current_at = detector->stale_target_at;
+    if (health->raft.leader != 0 && health->raftd_down_ms == 0) {
+        detector->stale_target = health->raft.cluster_commit;
+        detector->stale_target_at = now;
+    }
+}
+
+uint64_t outage_staleness_ms(const struct outage_detector *detector, struct ms_instant now)
+{
+    return detector->current_at.ns != 0 ? ms_clock_elapsed_ms(detector->current_at, now) : 0;
+}
+
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now)
 {
     const uint64_t limit_ms = OUTAGE_ELECTION_TIMEOUTS * detector->election_timeout_ms;
 
     update_lag(detector, health, MAX(limit_ms, detector->request_timeout_ms), now);
+    update_staleness(detector, health, now);
     if (health->raft.lags_without_space != 0) {
         return MS_OUTAGE_NO_SPACE;
     }

@@ -28,6 +28,12 @@ struct outage_detector {
      */
     struct ms_instant target_since;
     bool is_lagging;
+
+    /* a commit index that was known at stale_target_at, while this member had a leader */
+    raft_index stale_target;
+    struct ms_instant stale_target_at;
+    /* the member has applied every entry that it knew to be committed at this time */
+    struct ms_instant current_at;
 };
 
 /*
@@ -42,5 +48,11 @@ struct outage_detector {
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now);
+
+/*
+ * Returns the time since the member last had a leader and knew of no committed entry that is still
+ * unapplied now. If that has never been so, the time counts from the first outage_detect().
+ */
+uint64_t outage_staleness_ms(const struct outage_detector *detector, struct ms_instant now);
 
 #endif

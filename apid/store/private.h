@@ -104,6 +104,7 @@ struct store {
     enum ms_outage detected; /* the last result of outage_detect() */
     enum ms_outage reported; /* the outage that was last logged and published */
     struct ms_instant outage_check_at;
+    bool has_caught_up; /* see store_has_caught_up() */
 
     struct barrier barrier;
     struct view view;

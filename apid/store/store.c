@@ -204,6 +204,25 @@ static void report_outage(struct store *store, enum ms_outage outage)
     store->reported = outage;
 }
 
+static void record_catch_up(struct store *store, const struct store_health *health)
+{
+    if (health->has_raft && health->raft.leader != 0 && health->is_open &&
+        health->applied >= health->raft.catch_up_index) {
+        store->has_caught_up = true;
+    }
+}
+
+bool store_has_caught_up(struct store *store)
+{
+    if (!store->has_caught_up) {
+        struct store_health health;
+
+        store_get_health(store, ms_clock_now(), &health);
+        record_catch_up(store, &health);
+    }
+    return store->has_caught_up;
+}
+
 void store_check_outage(struct store *store, struct ms_instant now)
 {
     if (now.ns >= store->outage_check_at.ns) {
@@ -214,6 +233,9 @@ void store_check_outage(struct store *store, struct ms_instant now)
         if (health.has_raft) {
             store->detected = outage_detect(&store->detector, &health, now);
         }
+        record_catch_up(store, &health);
+        ms_metrics_set(store->options.metrics, MS_METRIC_STALENESS,
+                       outage_staleness_ms(&store->detector, now) / 1000);
     }
     if (store_outage(store) != store->reported) {
         report_outage(store, store_outage(store));

@@ -466,6 +466,12 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 /* Fills in *out with what the workers of this node have published. Does not block. */
 void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out);
 
+/*
+ * Returns true if this member has caught up with the cluster at any time since apid started. It is
+ * true at the latest when /readyz first succeeds.
+ */
+bool store_has_caught_up(struct store *store);
+
 /* Interval at which the event loop must call store_check_outage(). */
 #define STORE_OUTAGE_CHECK_MS 100
 

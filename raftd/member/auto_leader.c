@@ -38,6 +38,15 @@ static bool is_voter(const struct ms_conf_member *member)
     return (member->flags & MS_CONF_VOTER) != 0;
 }
 
+/*
+ * Returns true for a learner that an operator added and started. Automatic membership never
+ * promotes, replaces or removes it, and does not wait for it.
+ */
+static bool is_read_replica(const struct ms_conf_member *member)
+{
+    return !is_voter(member) && member->data_id != 0 && (member->flags & MS_CONF_AUTO_PROMOTE) == 0;
+}
+
 static bool is_reachable(const struct step *step, const struct ms_conf_member *member)
 {
     const struct member_service_options *options = step->leader->options;
@@ -116,7 +125,7 @@ static size_t count_learners(const struct step *step)
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
-        count += !is_voter(member) && member->data_id != 0 &&
+        count += (member->flags & MS_CONF_AUTO_PROMOTE) != 0 &&
                  member_leader_absent_ms(leader, member) <
                      LEARNER_TIMEOUTS * leader->options->election_timeout_ms;
     }
@@ -164,6 +173,13 @@ static bool join(const struct step *step)
     const struct ms_conf_member *member = membership_find_urls(step->conf, request->urls);
     const size_t learners = count_learners(step);
 
+    if (member != NULL && is_read_replica(member)) {
+        explain(step,
+                "member %" PRIu64 " has this node's peer URL and is a read replica; remove that "
+                "member first",
+                member->id);
+        return false;
+    }
     /*
      * The sender has never run its workers. If a voter has the sender's data id, the sender is
      * therefore an old copy of that voter's directory.
@@ -225,6 +241,9 @@ static struct comparison compare(const struct step *step)
     for (uint32_t i = 0; i < step->conf->member_count; i++) {
         const struct ms_conf_member *member = &step->conf->members[i];
 
+        if (is_read_replica(member)) {
+            continue;
+        }
         if (!is_listed(step, member)) {
             if (found.unlisted == NULL ||
                 removal_rank(step, member) < removal_rank(step, found.unlisted)) {

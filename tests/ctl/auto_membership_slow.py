@@ -280,8 +280,8 @@ class Scaling(Cluster):
     def test_a_node_that_waits_for_its_turn_gives_up_when_the_cluster_shrinks(self):
         self.create(1)
         self.resize(3)
-        self.start(3, 1, options=["--auto-membership=false", "--join", "--request-timeout=60s"])  # It stays a learner.
-        self.eventually(lambda: self.request(1, "GET", "/readyz?exclude=non_learner")[0] == 200)
+        self.start(3, 1, options=[f"--listen-peer-urls={self.peer[5]}"])  # It is unreachable, so it stays a learner.
+        self.wait_for_log(1, "joined the cluster")
         self.start(3)
         self.assert_waits(2, "the cluster has 1 learner")
         self.resize(2)
@@ -290,6 +290,20 @@ class Scaling(Cluster):
         self.settle(1)
         self.resize([0, 2])
         self.settle([0, 2])
+
+    def test_a_read_replica_is_left_alone(self):
+        self.create(1)
+        self.ctl("-S", "db-0/admin.sock", "member", "add", "900", self.peer[3], "--learner")
+        self.start([0, 3], 3, options=["--auto-membership=false", "--join", "--request-timeout=60s"])
+        self.eventually(lambda: self.request(3, "GET", "/readyz")[0] == 200)
+        self.start(2)  # The replica does not count toward --max-learners.
+        self.eventually(lambda: self.request(1, "GET", "/readyz")[0] == 200)
+        self.resize(1)
+        self.wipe(3)
+        self.start([0, 3], 3)
+        self.assert_waits(3, "is a read replica")
+        self.assertEqual({url: member.get("isLearner") for url, member in self.members().items()},
+                         {self.peer[0]: None, self.peer[3]: True})
 
     def test_an_interrupted_deletion_is_completed(self):
         self.options = ["--wal-dir=wal"]

@@ -56,10 +56,10 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if a learner is allowed to serve this request. As in etcd, a learner rejects most
- * requests, so that clients use another member.
+ * Returns true if a learner serves this request before it has caught up. It rejects the others with
+ * etcd's error for learners, which makes etcd's clients retry on another member.
  */
-static bool learner_serves(const struct rpc *rpc)
+static bool new_learner_serves(const struct rpc *rpc)
 {
     switch (rpc->reply.call->id) {
     /*
@@ -88,7 +88,7 @@ static void serve(struct rpc *rpc)
 {
     const struct ms_raft_status *raft = rpc_raft_status(rpc->v3);
 
-    if (raft->is_learner != 0 && !learner_serves(rpc)) {
+    if (raft->is_learner != 0 && !new_learner_serves(rpc) && !store_has_caught_up(rpc->v3->store)) {
         rpc_reject(rpc, V3_ERROR_LEARNER);
     } else if (raft->leader == 0 && rpc_requires_leader(rpc)) {
         rpc_reject(rpc, V3_ERROR_NO_LEADER);

@@ -81,3 +81,25 @@ Test(outage, the_leader_on_the_status_page_does_not_count_once_raftd_is_gone)
     health.raftd_down_ms = 3100;
     cr_assert_eq(detect(100, 10, 10), MS_OUTAGE_NO_LEADER);
 }
+
+Test(outage, staleness_grows_while_entries_are_unapplied_or_there_is_no_leader)
+{
+    (void)detect(0, 10, 10);
+    (void)detect(100, 20, 10);
+    (void)detect(4000, 30, 19);
+    cr_assert_eq(outage_staleness_ms(&detector, at_ms(4000)), 4000);
+    (void)detect(4100, 30, 30);
+    (void)detect(4200, 30, 30);
+    cr_assert_eq(outage_staleness_ms(&detector, at_ms(4200)), 100);
+
+    health.raft.leader = 0;
+    (void)detect(4300, 30, 30);
+    (void)detect(9200, 30, 30);
+    cr_assert_eq(outage_staleness_ms(&detector, at_ms(9200)), 5000);
+
+    /* The return of the leader alone does not make the data current. */
+    health.raft.leader = 2;
+    (void)detect(9300, 90, 30);
+    (void)detect(9400, 90, 40);
+    cr_assert_eq(outage_staleness_ms(&detector, at_ms(9400)), 5200);
+}
