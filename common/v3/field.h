@@ -12,12 +12,20 @@
 #include "common/v3/arena.h"
 #include "common/v3/schema.h"
 
+/* Marks a function that must be inlined, so that a constant descriptor is evaluated at build time.
+ */
+#ifdef __OPTIMIZE__
+#define V3_INLINE static inline __attribute__((always_inline))
+#else
+#define V3_INLINE static inline
+#endif
+
 /* ---- reading a message ---------------------------------------------------------------------- */
 
 /*
  * Returns the value of an integer, bool or enum field. Signed values are sign-extended to 64 bits.
  */
-static inline uint64_t v3_number_get(const struct v3_field *field, const void *value)
+V3_INLINE uint64_t v3_number_get(const struct v3_field *field, const void *value)
 {
     switch (field->kind) {
     case V3_BOOL:
@@ -35,7 +43,7 @@ static inline uint64_t v3_number_get(const struct v3_field *field, const void *v
  * Returns a pointer to the field's value, or NULL if the field should be omitted from the encoding.
  * A zero or empty value is omitted, unless the field is the selected case of a oneof.
  */
-static inline const void *v3_field_get(const struct v3_field *field, const void *message)
+V3_INLINE const void *v3_field_get(const struct v3_field *field, const void *message)
 {
     const uint8_t *base = message;
     const void *value = base + field->offset;
@@ -62,7 +70,7 @@ static inline const void *v3_field_get(const struct v3_field *field, const void 
  * Returns the nested message that is stored in a field of kind V3_SUB. A repeated field stores its
  * messages inline, whereas a singular field stores a pointer.
  */
-static inline const void *v3_sub_get(const struct v3_field *field, const void *value)
+V3_INLINE const void *v3_sub_get(const struct v3_field *field, const void *value)
 {
     return field->is_list ? value : *(void *const *)value;
 }

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "common/v3/proto_write.h"
+
 /* clang-format off */
 #define ENUMERATION(c_name, text) static const char *const c_name##_names[] = {
 #define VALUE(prefix, name)       #name,
@@ -47,10 +49,21 @@
 #define END_MESSAGE(c_name) };
 #include "common/v3/messages.def"
 
+#define FIELD_COUNT(c_name) (sizeof(c_name##_fields) / sizeof(struct v3_field))
+
 #define MESSAGE(c_name, text)                                                           \
+    static size_t c_name##_proto_bytes(const void *message)                             \
+    {                                                                                   \
+        return message_bytes(c_name##_fields, FIELD_COUNT(c_name), message);            \
+    }                                                                                   \
+    static uint8_t *c_name##_proto_write(uint8_t *end, const void *message)             \
+    {                                                                                   \
+        return write_message(end, c_name##_fields, FIELD_COUNT(c_name), message);       \
+    }                                                                                   \
     const struct v3_type v3_##c_name##_type = {                                         \
         .name = (text), .fields = c_name##_fields,                                      \
-        .field_count = sizeof(c_name##_fields) / sizeof(struct v3_field),               \
+        .field_count = FIELD_COUNT(c_name),                                             \
+        .proto_bytes = c_name##_proto_bytes, .proto_write = c_name##_proto_write,       \
         .struct_bytes = sizeof(struct v3_##c_name),
 #define ONE_OF(text)        .one_of = #text,
 #define END_MESSAGE(c_name) };
@@ -72,6 +85,7 @@ const struct v3_call v3_calls[V3_CALL_COUNT] = {
 #define CALL(id_, service, name, request_, response_, streams_, path, other_path)         \
     {.id = V3_CALL_##id_, .streams = V3_STREAMS_##streams_,                             \
      .grpc_path = "/" service "/" name, .json_paths = {path, other_path},               \
+     .grpc_path_bytes = sizeof("/" service "/" name) - 1,                               \
      .request = &v3_##request_##_type, .response = &v3_##response_##_type},
 #include "common/v3/calls.def"
 };
@@ -136,7 +150,8 @@ static bool is_text(const char *text, const char *data, size_t len_bytes)
 const struct v3_call *v3_call_by_grpc(const char *path, size_t len_bytes)
 {
     for (size_t i = 0; i < V3_CALL_COUNT; i++) {
-        if (is_text(v3_calls[i].grpc_path, path, len_bytes)) {
+        if (v3_calls[i].grpc_path_bytes == len_bytes &&
+            memcmp(v3_calls[i].grpc_path, path, len_bytes) == 0) {
             return &v3_calls[i];
         }
     }

@@ -61,6 +61,9 @@ struct v3_type {
     uint16_t field_count;
     uint16_t struct_bytes;
     const char *one_of; /* Name of the message's oneof, or NULL if it has none. */
+    /* The protobuf encoder of this type; see proto_write.h. Other code uses it through v3_proto. */
+    size_t (*proto_bytes)(const void *message);
+    uint8_t *(*proto_write)(uint8_t *end, const void *message);
 };
 
 /* Returns true for an integer, bool or enum field. */
@@ -105,6 +108,7 @@ struct v3_call {
     enum v3_call_id id;
     enum v3_streams streams;
     const char *grpc_path; /* For example, "/etcdserverpb.KV/Put". */
+    size_t grpc_path_bytes;
     /* JSON gateway paths without the version prefix, such as "/kv/put", or NULL. */
     const char *json_paths[2];
     const struct v3_type *request;
