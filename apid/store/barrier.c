@@ -73,7 +73,7 @@ static bool holds_lease(const struct barrier *barrier, const struct ms_raft_stat
 
 enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft_index *index)
 {
-    struct ms_raft_status status;
+    const struct ms_raft_status *status;
 
     if (!barrier->store_open) {
         return BARRIER_FOR_STORE;
@@ -82,10 +82,11 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     if (serializable) {
         return BARRIER_NOW;
     }
-    if (!barrier->port.status(barrier->port.ctx, &status)) {
+    status = barrier->port.status(barrier->port.ctx);
+    if (status == NULL) {
         return BARRIER_FOR_INDEX;
     }
-    if (is_sole_voter(&status) && status.member_count <= 1) {
+    if (is_sole_voter(status) && status->member_count <= 1) {
         /*
          * The read need not wait for the commit index, because this node is the only member and
          * applies each write before acknowledging it. However, storaged might be rebuilding the
@@ -95,12 +96,12 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
     }
-    if (is_sole_voter(&status) || holds_lease(barrier, &status)) {
+    if (is_sole_voter(status) || holds_lease(barrier, status)) {
         /*
          * Wait until the commit index has been applied. Another member might have acknowledged a
          * write that this node has not applied yet.
          */
-        *index = status.commit > barrier->floor ? status.commit : barrier->floor;
+        *index = status->commit > barrier->floor ? status->commit : barrier->floor;
         return has_applied(barrier, *index) ? BARRIER_NOW : BARRIER_FOR_APPLIED;
     }
     return BARRIER_FOR_INDEX;

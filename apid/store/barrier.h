@@ -52,8 +52,8 @@ struct barrier_port {
      * is applied, because storaged waits for that itself.
      */
     bool store_waits;
-    /* Copies raftd's status. Returns false if no consistent copy is available right now. */
-    bool (*status)(void *ctx, struct ms_raft_status *out);
+    /* Returns raftd's status, or NULL if no consistent copy is available right now. */
+    const struct ms_raft_status *(*status)(void *ctx);
     struct ms_instant (*now)(void *ctx);
     /*
      * Gets the applied index. Returns false if the store cannot be read. Not called if storaged

@@ -98,7 +98,8 @@ struct store {
     bool has_auth; /* true once storaged has sent the users and roles, which are stored in `auth` */
 
     struct outage_detector detector;
-    struct ms_raft_status last_status; /* the last copy that store_get_node_status() has read */
+    struct ms_raft_status last_status;   /* the last copy that store_get_node_status() has read */
+    struct ms_status_cache status_cache; /* for the read barrier */
     /* the reason why storaged has stopped applying entries, or MS_OUTAGE_NONE */
     enum ms_outage halt;
     enum ms_outage detected; /* the last result of outage_detect() */

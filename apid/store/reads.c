@@ -281,11 +281,11 @@ void store_read(struct store *store, struct store_read_request *req)
     }
 }
 
-static bool port_status(void *ctx, struct ms_raft_status *out)
+static const struct ms_raft_status *port_status(void *ctx)
 {
-    const struct store *store = ctx;
+    struct store *store = ctx;
 
-    return ms_status_page_read(store->options.status_page, false, out) == MS_OK;
+    return ms_status_page_current(store->options.status_page, &store->status_cache);
 }
 
 static struct ms_instant port_now(void *ctx)
@@ -410,6 +410,7 @@ void reads_pump(struct store *store)
     }
     store->iteration_bytes = 0;
     barrier_pump(&store->barrier);
+    view_release(&store->view);
     if (store->iteration_bytes > half) {
         /*
          * Count at most half of this event loop iteration's byte limit as used, even if the queued

@@ -33,6 +33,7 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
 
 void view_close(struct view *view)
 {
+    view_release(view);
     if (view->db != NULL) {
         ms_memdb_read_destroy(view->read);
         ms_memdb_close(view->db);
@@ -57,6 +58,23 @@ bool view_is_in_heap_index(const struct view *view)
     return view_is_open(view) && ms_memdb_is_in_place(view->db);
 }
 
+void view_release(struct view *view)
+{
+    if (view->has_idle_transaction) {
+        ms_memdb_read_end(view->read);
+        view->has_idle_transaction = false;
+    }
+}
+
+/* Returns true if an open transaction shows the latest commit. Ends an idle one that does not. */
+static bool has_current_transaction(struct view *view)
+{
+    if (view->has_idle_transaction && !ms_memdb_read_is_current(view->read)) {
+        view_release(view);
+    }
+    return view->has_idle_transaction;
+}
+
 int view_meta(struct view *view, struct ms_store_meta *out)
 {
     int rc;
@@ -64,7 +82,7 @@ int view_meta(struct view *view, struct ms_store_meta *out)
     if (!view_is_open(view)) {
         return MS_EUNAVAILABLE;
     }
-    if (view->in_transaction) {
+    if (view->in_transaction || has_current_transaction(view)) {
         return ms_memdb_read_meta(view->read, out);
     }
     rc = ms_memdb_read_begin(view->read);
@@ -155,8 +173,12 @@ static int check_auth_index(struct view *view)
 
 static int begin_read(struct view *view)
 {
-    int rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
+    int rc = MS_OK;
 
+    if (!has_current_transaction(view)) {
+        rc = view_is_open(view) ? ms_memdb_read_begin(view->read) : MS_EUNAVAILABLE;
+    }
+    view->has_idle_transaction = false;
     if (rc != MS_OK) {
         return rc;
     }
@@ -191,6 +213,7 @@ int view_step(struct view *view, struct ms_long_read *read)
 
 int view_read(struct view *view, const struct store_read_request *req, size_t *read_bytes)
 {
+    bool is_reusable = false;
     int rc = begin_read(view);
 
     if (rc != MS_OK) {
@@ -201,10 +224,14 @@ int view_read(struct view *view, const struct store_read_request *req, size_t *r
         rc = read_history(view, req, read_bytes);
     } else if (read_is_single_key(req)) {
         rc = read_key(view, req, read_bytes);
+        is_reusable = rc == MS_OK;
     } else {
         rc = read_op(view, req, read_bytes);
     }
     view->in_transaction = false;
-    ms_memdb_read_end(view->read);
+    view->has_idle_transaction = true;
+    if (!is_reusable) {
+        view_release(view);
+    }
     return rc;
 }

@@ -46,6 +46,8 @@ struct view {
      * transaction
      */
     bool in_transaction;
+    /* true if the last read has left its transaction open for the next one; see view_release() */
+    bool has_idle_transaction;
 };
 
 /*
@@ -56,6 +58,13 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
 
 /* Closes the view. It is safe to call this on a zeroed or already closed view. */
 void view_close(struct view *view);
+
+/*
+ * Ends the transaction that single-key lookups leave open. The lookups of one event loop iteration
+ * share a transaction until storaged commits, because beginning one costs as much as a lookup. An
+ * open transaction keeps storaged from reusing pages, so call this function in every iteration.
+ */
+void view_release(struct view *view);
 
 /* Returns true if the view is open. */
 bool view_is_open(const struct view *view);

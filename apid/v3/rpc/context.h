@@ -50,8 +50,9 @@ struct v3 {
     uint64_t max_learners;                  /* The value of --max-learners. */
     /* ---- internal state, initially zero ---- */
     struct ms_raft_status raft; /* Last Raft status that was read, without the member list. */
-    struct rpc_frame *frames;   /* Stack of calls whose requests are being processed; see rpc.h. */
-    struct ms_queue streams;    /* All long-lived calls; see streams.h. */
+    struct ms_status_cache status_cache;
+    struct rpc_frame *frames; /* Stack of calls whose requests are being processed; see rpc.h. */
+    struct ms_queue streams;  /* All long-lived calls; see streams.h. */
     /*
      * The outage that was in effect, if any, when the long-lived calls were last checked. During an
      * outage, this member cannot serve current data.

@@ -30,12 +30,11 @@ struct world {
     uint32_t rejected[READS_MAX];
 };
 
-static bool world_status(void *ctx, struct ms_raft_status *out)
+static const struct ms_raft_status *world_status(void *ctx)
 {
     struct world *world = ctx;
 
-    *out = world->status;
-    return world->has_status;
+    return world->has_status ? &world->status : NULL;
 }
 
 static struct ms_instant world_now(void *ctx)

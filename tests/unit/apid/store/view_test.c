@@ -3,6 +3,9 @@
  */
 #include "apid/store/view.h"
 
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include "common/kv/op.h"
 #include "tests/unit/apid/memory_fixture.h"
 
@@ -117,6 +120,62 @@ Test(view, a_key_comes_with_value_and_revisions)
     read_op(&view, &op);
     cr_assert_eq(got.code, MS_RESULT_OK);
     cr_assert_eq(got.op.keys, 0);
+    view_close(&view);
+    memory_remove();
+}
+
+/* Writes a key from another process, because LMDB cannot open a file twice in one process. */
+static void put_from_child(const char *key, const char *value)
+{
+    const pid_t pid = fork();
+    int status = -1;
+
+    if (pid == 0) {
+        MDB_txn *txn;
+
+        if (mdb_env_create(&memory.env) != 0 || mdb_env_set_maxdbs(memory.env, MS_MEMDB_DBS) != 0 ||
+            mdb_env_open(memory.env, memory.directory, MDB_NOSYNC, 0600) != 0 ||
+            mdb_txn_begin(memory.env, NULL, 0, &txn) != 0 ||
+            ms_memdb_open_dbs(&memory.db, txn, false, NULL) != MS_OK || mdb_txn_commit(txn) != 0) {
+            _exit(1);
+        }
+        (void)memory_put(key, value, strlen(value));
+        _exit(0);
+    }
+    cr_assert_eq(waitpid(pid, &status, 0), pid);
+    cr_assert_eq(status, 0);
+    memory.revision++;
+}
+
+Test(view, a_shared_transaction_hides_no_commit)
+{
+    const struct ms_op op = range_of("/a", "");
+    struct ms_store_meta meta;
+    struct view view;
+
+    memory_create();
+    (void)memory_put("/a", "1", 1);
+    memory_close_writer();
+    open_view(&view);
+    read_op(&view, &op);
+    read_op(&view, &op);
+    cr_assert_str_eq(got.text, "1");
+    cr_assert(view.has_idle_transaction);
+
+    put_from_child("/a", "2");
+    read_op(&view, &op);
+    cr_assert_str_eq(got.text, "2");
+    cr_assert_eq(got.op.revision, memory.revision);
+
+    put_from_child("/b", "3");
+    cr_assert_eq(view_meta(&view, &meta), MS_OK);
+    cr_assert_eq(meta.revision, memory.revision);
+
+    read_op(&view, &op);
+    view_release(&view);
+    cr_assert_not(view.has_idle_transaction);
+    read_op(&view, &op);
+    cr_assert_str_eq(got.text, "2");
     view_close(&view);
     memory_remove();
 }

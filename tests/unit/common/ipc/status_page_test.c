@@ -45,6 +45,30 @@ static void page_fixture_fini(struct page_fixture *f)
     (void)close(f->fd);
 }
 
+Test(status_page, cached_status_follows_every_change)
+{
+    static struct ms_status_cache cache;
+    static struct ms_raft_status status = {.term = 7, .health_expires_ns = 9};
+    struct page_fixture f;
+
+    page_fixture_init(&f);
+    cr_assert_eq(ms_status_page_current(f.reader, &cache)->term, 0);
+    ms_status_page_write(f.writer, &status, true);
+    cr_assert_eq(ms_status_page_current(f.reader, &cache)->term, 7);
+    cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 9);
+    ms_status_page_expire_health(f.writer);
+    cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 0);
+
+    /* The cache must not hide a writer that died during a write. */
+    ((uint64_t *)f.writer)[SEQUENCE_WORD] |= 1;
+    cr_assert_null(ms_status_page_current(f.reader, &cache));
+    cr_assert_null(ms_status_page_current(f.reader, &cache));
+    status.term = 8;
+    ms_status_page_write(f.writer, &status, false);
+    cr_assert_eq(ms_status_page_current(f.reader, &cache)->term, 8);
+    page_fixture_fini(&f);
+}
+
 Test(status_page, new_page_is_empty)
 {
     struct page_fixture f;
