@@ -53,8 +53,11 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
     };
 #undef ROW
 
+    /* Unrolled, each comparison has a constant length and needs no call. */
+#pragma GCC unroll 16
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        if (rows[i].name_bytes == name_bytes && memcmp(rows[i].name, name, name_bytes) == 0) {
+        if (rows[i].name_bytes == name_bytes &&
+            memcmp(rows[i].name, name, rows[i].name_bytes) == 0) {
             return rows[i].flag;
         }
     }
@@ -100,8 +103,8 @@ void h2_header_check_add(struct h2_header_check *check, const uint8_t *name, siz
     const unsigned flag = flag_for_name(name, name_bytes);
     const bool is_pseudo = name_bytes > 0 && name[0] == ':';
 
-    if (nghttp2_check_header_name(name, name_bytes) == 0 || !may_add(check, flag, is_pseudo) ||
-        !read_value(check, flag, value, value_bytes)) {
+    if ((flag == 0 && nghttp2_check_header_name(name, name_bytes) == 0) ||
+        !may_add(check, flag, is_pseudo) || !read_value(check, flag, value, value_bytes)) {
         check->is_malformed = true;
     }
     check->flags |= flag | (is_pseudo ? 0 : REGULAR);

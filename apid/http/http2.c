@@ -109,7 +109,7 @@ static void start_writing(struct http2_connection *connection)
     h2o_iovec_t bytes = h2o_iovec_init(connection->out, connection->out_bytes);
 
     connection->writing = connection->out;
-    connection->write_at = ms_clock_now();
+    connection->write_at = http_now(connection->server);
     connection->out = NULL;
     connection->out_bytes = 0;
     connection->out_capacity_bytes = 0;

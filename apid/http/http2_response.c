@@ -13,7 +13,6 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
-#include "common/clock.h"
 
 /*
  * Maximum number of response fields: :status, server, date, content-length, the headers from
@@ -81,7 +80,7 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
         stream->connection->unread_bytes -= moved_bytes;
     }
     if (moved_bytes > 0) {
-        stream->sent_at = ms_clock_now();
+        stream->sent_at = http_now(stream->connection->server);
         stream->connection->base->last_sent_at = stream->sent_at;
     }
     if (stream->base.send_queue.first != NULL) {
@@ -110,7 +109,7 @@ static void start_send_timer(const struct http2_stream *stream)
     struct http_connection *base = stream->connection->base;
 
     if (base->response_bytes == 0) {
-        base->last_sent_at = ms_clock_now();
+        base->last_sent_at = http_now(stream->connection->server);
     }
 }
 
@@ -122,15 +121,18 @@ static size_t add_headers(struct http2_stream *stream, const struct response *re
     h2o_timestamp_t now;
     size_t count = 0;
 
-    /* Omit the Server, Date and CORS headers for gRPC, because gRPC clients ignore them. */
-    if (response->type != RESPONSE_GRPC) {
-        h2o_get_timestamp(context, &stream->pool, &now);
-        fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
-        fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
-        http_add_cors(&stream->base, &headers);
-        if (!stream->response_ended) {
-            http_add_stream_headers(&stream->pool, &headers);
-        }
+    /* Omit all other headers for gRPC, because gRPC clients ignore them. */
+    if (response->type == RESPONSE_GRPC) {
+        fields[0] = field_of(H2O_STRLIT("content-type"), H2O_STRLIT("application/grpc"));
+        fields[0].flags |= NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+        return 1;
+    }
+    h2o_get_timestamp(context, &stream->pool, &now);
+    fields[count++] = field_of(H2O_STRLIT("server"), H2O_STRLIT(HTTP_SERVER_NAME));
+    fields[count++] = field_of(H2O_STRLIT("date"), now.str->rfc1123, H2O_TIMESTR_RFC1123_LEN);
+    http_add_cors(&stream->base, &headers);
+    if (!stream->response_ended) {
+        http_add_stream_headers(&stream->pool, &headers);
     }
     http_add_headers(&stream->pool, &headers, response);
     for (size_t i = 0; i < headers.size; i++) {
@@ -163,7 +165,7 @@ static void submit(struct http2_stream *stream, const struct response *response,
     }
     assert(count <= FIELDS_MAX);
     stream->response_started = true;
-    stream->sent_at = ms_clock_now();
+    stream->sent_at = http_now(stream->connection->server);
     if (nghttp2_submit_response(stream->connection->session, stream->id, fields, count,
                                 has_body ? &provider : NULL) != 0) {
         http2_reset(stream, NGHTTP2_INTERNAL_ERROR);
@@ -218,7 +220,7 @@ static void resume(struct http2_stream *stream)
      * stream is closing.
      */
     (void)nghttp2_session_resume_data(stream->connection->session, stream->id);
-    stream->sent_at = ms_clock_now();
+    stream->sent_at = http_now(stream->connection->server);
     http2_schedule_flush(stream->connection);
 }
 

@@ -24,6 +24,7 @@ struct http2_connection {
     struct http_server *server;
     nghttp2_session *session;
     struct ms_queue streams;
+    struct http2_stream *newest; /* The stream that was opened last, or NULL if it has closed. */
     size_t stream_count;
     /* Number of long-lived streams, such as watches, that http2_admit() has admitted. */
     size_t long_lived_count;
@@ -65,9 +66,9 @@ struct http2_connection {
 
 /*
  * One HTTP/2 request, from its first header to the end of its response. An ordinary request is
- * dispatched to the API front end once its body is complete. A streaming request (is_partial is
- * set) is dispatched after its headers, and its body is delivered through on_body. A request that
- * the HTTP layer rejects is never dispatched.
+ * dispatched to the API front end once its body is complete. A streaming request (input.is_partial
+ * is set) is dispatched after its headers, and its body is delivered through on_body. A request
+ * that the HTTP layer rejects is never dispatched.
  */
 struct http2_stream {
     struct http_exchange base;
@@ -82,7 +83,7 @@ struct http2_stream {
 
     h2o_mem_pool_t pool;
     h2o_headers_t headers;
-    struct request_text target;
+    struct request_input input;
     struct h2_header_check header_check;
     size_t header_bytes;
     /* Number of bytes that this stream contributes to the connection's header_bytes total. */
@@ -103,7 +104,6 @@ struct http2_stream {
     /* Number of bytes that this stream contributes to the connection's unread_bytes total. */
     size_t unread_bytes;
     bool is_long_lived; /* The stream is counted in the connection's long_lived_count. */
-    bool is_partial;
     bool is_dispatched;
     bool is_pending;  /* True if this request is counted in the connection's pending_count. */
     bool is_complete; /* The client has sent the entire request. */

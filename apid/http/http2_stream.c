@@ -10,7 +10,6 @@
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
 #include "apid/http/http2_response.h"
-#include "common/clock.h"
 
 /*
  * The connection is closed if the decoded headers of a request exceed this size. With header
@@ -33,8 +32,7 @@
  * The HTTP layer accepts a body that exceeds options.body_max by up to this many bytes. The API
  * front end can then reject the request with a more specific error.
  */
-#define BODY_SLACK_BYTES    (512 << 10)
-#define BODY_CAPACITY_START 1024
+#define BODY_SLACK_BYTES (512 << 10)
 
 /*
  * Limit on the unsent response bytes of a streaming call. Above this limit, the server sends no
@@ -67,9 +65,12 @@
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
-static struct http2_stream *stream_of(nghttp2_session *session, int32_t id)
+static struct http2_stream *stream_of(const struct http2_connection *connection, int32_t id)
 {
-    return nghttp2_session_get_stream_user_data(session, id);
+    /* Most frames and all their headers belong to the newest stream. */
+    return connection->newest != NULL && connection->newest->id == id
+               ? connection->newest
+               : nghttp2_session_get_stream_user_data(connection->session, id);
 }
 
 /* Removes used_bytes from the front of the buffered body. */
@@ -92,6 +93,9 @@ static void drop_body(struct http2_stream *stream)
 
 void http2_stream_destroy(struct http2_stream *stream)
 {
+    if (stream->connection->newest == stream) {
+        stream->connection->newest = NULL;
+    }
     ms_queue_remove(&stream->node);
     if (ms_queue_is_linked(&stream->waiting)) {
         ms_queue_remove(&stream->waiting);
@@ -137,22 +141,23 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     stream->base.headers = &stream->headers;
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
-    stream->received_at = ms_clock_now();
+    stream->received_at = http_now(stream->connection->server);
     stream->base.send_queue.total_bytes = &connection->server->response_bytes;
     stream->base.send_queue.connection_bytes = &connection->base->response_bytes;
     h2o_mem_init_pool(&stream->pool);
     account_memory(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
+    connection->newest = stream;
     connection->stream_count++;
     return nghttp2_session_set_stream_user_data(session, stream->id, stream);
 }
 
 static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {
-    struct http2_stream *stream = stream_of(session, id);
+    struct http2_stream *stream = stream_of(ctx, id);
 
+    (void)session;
     (void)code;
-    (void)ctx;
     if (stream != NULL) {
         http2_stream_destroy(stream);
     }
@@ -161,37 +166,46 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, 
 
 /* ---- headers ---- */
 
+static struct request_text copy_text(struct http2_stream *stream, nghttp2_vec text)
+{
+    return http_text_of(h2o_strdup(&stream->pool, (const char *)text.base, text.len));
+}
+
 static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_vec value)
 {
-    const h2o_token_t *token = h2o_lookup_token((const char *)name.base, name.len);
-    h2o_iovec_t text = h2o_strdup(&stream->pool, (const char *)value.base, value.len);
+    const struct request_text name_text = {.data = (const char *)name.base, .len_bytes = name.len};
 
     account_memory(stream, name.len + value.len + HEADER_MEMORY_BYTES);
-    if (token == H2O_TOKEN_METHOD) {
-        stream->base.method = http_text_of(text);
-    } else if (token == H2O_TOKEN_PATH) {
-        stream->target = http_text_of(text);
-    } else if (token == H2O_TOKEN_AUTHORITY) {
-        stream->base.authority = http_text_of(text);
-    } else if (token != NULL) {
-        h2o_add_header(&stream->pool, &stream->headers, token, NULL, text.base, text.len);
-    } else {
-        h2o_iovec_t name_copy = h2o_strdup(&stream->pool, (const char *)name.base, name.len);
+    if (request_text_equals(name_text, ":method")) {
+        stream->base.method = copy_text(stream, value);
+    } else if (request_text_equals(name_text, ":path")) {
+        stream->input.target = copy_text(stream, value);
+    } else if (request_text_equals(name_text, ":authority")) {
+        stream->base.authority = copy_text(stream, value);
+    } else if (!request_text_equals(name_text, ":scheme") &&
+               !request_text_equals(name_text, "te")) {
+        /* Nothing reads those two headers after they have been validated. */
+        const h2o_token_t *token = h2o_lookup_token(name_text.data, name.len);
+        const char *text = copy_text(stream, value).data;
 
-        h2o_add_header_by_str(&stream->pool, &stream->headers, name_copy.base, name_copy.len, 0,
-                              NULL, text.base, text.len);
+        if (token != NULL) {
+            h2o_add_header(&stream->pool, &stream->headers, token, NULL, text, value.len);
+        } else {
+            h2o_add_header_by_str(&stream->pool, &stream->headers, copy_text(stream, name).data,
+                                  name.len, 0, NULL, text, value.len);
+        }
     }
 }
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_rcbuf *name,
                      nghttp2_rcbuf *value, uint8_t flags, void *ctx)
 {
-    struct http2_stream *stream = stream_of(session, frame->hd.stream_id);
+    struct http2_stream *stream = stream_of(ctx, frame->hd.stream_id);
     const nghttp2_vec name_text = nghttp2_rcbuf_get_buf(name);
     const nghttp2_vec value_text = nghttp2_rcbuf_get_buf(value);
 
+    (void)session;
     (void)flags;
-    (void)ctx;
     if (stream == NULL) {
         return 0;
     }
@@ -209,30 +223,18 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static struct request_input input_of(const struct http2_stream *stream)
-{
-    struct request_input input = {.method = stream->base.method, .target = stream->target};
-
-    if (input.target.data == NULL) {
-        input.target.data = ""; /* A CONNECT request has no path. */
-    }
-    http_read_headers(&stream->headers, &input);
-    return input;
-}
-
-static void dispatch(struct http2_stream *stream, struct request_input *input)
+static void dispatch(struct http2_stream *stream)
 {
     stream->is_dispatched = true;
     http2_charge(stream->connection, -REQUEST_GAIN);
-    http_dispatch(&stream->base, input);
+    http_dispatch(&stream->base, &stream->input);
 }
 
 static void dispatch_complete(struct http2_stream *stream)
 {
-    struct request_input input = input_of(stream);
-
-    input.body = (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
-    dispatch(stream, &input);
+    stream->input.body =
+        (struct request_text){.data = stream->body, .len_bytes = stream->body_bytes};
+    dispatch(stream);
     if (!stream->response_started && stream->base.events == NULL) {
         stream->is_pending = true;
         stream->connection->pending_count++;
@@ -241,11 +243,9 @@ static void dispatch_complete(struct http2_stream *stream)
 
 static void dispatch_too_large(struct http2_stream *stream)
 {
-    struct request_input input = input_of(stream);
-
     drop_body(stream);
-    input.is_too_large = true;
-    dispatch(stream, &input);
+    stream->input.is_too_large = true;
+    dispatch(stream);
 }
 
 static size_t body_max_of(const struct http2_stream *stream)
@@ -273,21 +273,15 @@ static void send_100_continue(const struct http2_stream *stream)
 static void await_body(struct http2_stream *stream)
 {
     const struct http_options *options = &stream->connection->server->options;
-    struct request_input input;
 
     if (stream->header_check.length_bytes > body_max_of(stream)) {
         dispatch_too_large(stream);
         return;
     }
     send_100_continue(stream);
-    if (options->wants_stream == NULL) {
-        return;
-    }
-    input = input_of(stream);
-    if (options->wants_stream(options->ctx, &input)) {
-        stream->is_partial = true;
-        input.is_partial = true;
-        dispatch(stream, &input);
+    if (options->wants_stream != NULL && options->wants_stream(options->ctx, &stream->input)) {
+        stream->input.is_partial = true;
+        dispatch(stream);
     }
 }
 
@@ -305,7 +299,7 @@ static void deliver_body(struct http2_stream *stream)
                                            stream->body_bytes, stream->is_complete);
     assert(used_bytes <= stream->body_bytes);
     if (used_bytes > 0) {
-        stream->received_at = ms_clock_now();
+        stream->received_at = http_now(stream->connection->server);
         consume_body(stream, used_bytes);
         /*
          * Shrink the body buffer. A streaming call can last for days, and must not keep the memory
@@ -355,7 +349,7 @@ static void serve_waiting(struct http2_connection *connection)
 static void on_end(struct http2_stream *stream)
 {
     stream->is_complete = true;
-    if (stream->is_partial) {
+    if (stream->input.is_partial) {
         deliver_body(stream);
     } else if (!stream->is_dispatched) {
         ms_queue_append(&stream->connection->waiting, &stream->waiting);
@@ -368,6 +362,11 @@ static void on_request_headers(struct http2_stream *stream, bool is_complete)
     struct response response;
 
     stream->has_headers = true;
+    stream->input.method = stream->base.method;
+    if (stream->input.target.data == NULL) {
+        stream->input.target.data = ""; /* A CONNECT request has no path. */
+    }
+    http_read_headers(&stream->headers, &stream->input);
     if (stream->header_bytes > HTTP2_HEADER_LIST_BYTES_MAX) {
         response = response_error(API_ERROR_HEADERS_TOO_LARGE);
         stream->is_dispatched = true;
@@ -387,8 +386,6 @@ static void add_to_body(struct http2_stream *stream, const uint8_t *data, size_t
     if (needed_bytes > stream->body_capacity_bytes) {
         size_t capacity_bytes = 2 * stream->body_capacity_bytes;
 
-        capacity_bytes =
-            capacity_bytes > BODY_CAPACITY_START ? capacity_bytes : BODY_CAPACITY_START;
         stream->body_capacity_bytes = capacity_bytes > needed_bytes ? capacity_bytes : needed_bytes;
         stream->body = h2o_mem_realloc(stream->body, stream->body_capacity_bytes);
     }
@@ -439,7 +436,7 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
          * Restart the timeout for receiving the request. The server itself caused the delay, by
          * withholding the window update.
          */
-        stream->received_at = ms_clock_now();
+        stream->received_at = http_now(stream->connection->server);
     }
     return nghttp2_session_consume_stream(stream->connection->session, stream->id, window_bytes) !=
                    0
@@ -450,10 +447,9 @@ static int open_window(struct http2_stream *stream, size_t len_bytes)
 static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *data,
                    size_t len_bytes, void *ctx)
 {
-    struct http2_stream *stream = stream_of(session, id);
+    struct http2_stream *stream = stream_of(ctx, id);
 
     (void)flags;
-    (void)ctx;
     /*
      * Replenish the connection window immediately, so that one blocked stream does not block the
      * others.
@@ -464,26 +460,26 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     if (stream != NULL) {
         stream->received_bytes += len_bytes;
     }
-    if (stream == NULL || (stream->is_dispatched && !stream->is_partial)) {
+    if (stream == NULL || (stream->is_dispatched && !stream->input.is_partial)) {
         return 0; /* The request has already been rejected, so discard the data. */
     }
     if (stream->body_bytes + len_bytes > body_max_of(stream)) {
-        if (stream->is_partial) {
+        if (stream->input.is_partial) {
             http2_reset(stream, NGHTTP2_CANCEL);
         } else {
             dispatch_too_large(stream);
         }
         return 0;
     }
-    if (stream->is_partial && stream->body_bytes == 0) {
+    if (stream->input.is_partial && stream->body_bytes == 0) {
         /*
          * A new message starts in the streamed request body, so restart the timeout for receiving
          * it.
          */
-        stream->received_at = ms_clock_now();
+        stream->received_at = http_now(stream->connection->server);
     }
     add_to_body(stream, data, len_bytes);
-    if (stream->is_partial) {
+    if (stream->input.is_partial) {
         deliver_body(stream);
     }
     return open_window(stream, len_bytes);
@@ -509,9 +505,10 @@ static bool is_well_formed(struct http2_stream *stream, bool is_headers, bool is
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2_connection *connection = ctx;
-    struct http2_stream *stream = stream_of(session, frame->hd.stream_id);
+    struct http2_stream *stream = stream_of(ctx, frame->hd.stream_id);
     bool is_end = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
 
+    (void)session;
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) {
         http2_charge(connection, FRAME_COST);
         http2_limit_pings(connection, frame);
