@@ -40,6 +40,8 @@ struct watch_event *event_create(const struct ms_event *event)
     }
     copy->event = *event;
     copy->refs = 1;
+    copy->encodings[0] = NULL;
+    copy->encodings[1] = NULL;
     if (event->deleted) {
         copy->event.kv.value_bytes = 0;
     }
@@ -53,6 +55,8 @@ struct watch_event *event_create(const struct ms_event *event)
 void event_release(struct watch_event *event)
 {
     if (event != NULL && --event->refs == 0) {
+        free(event->encodings[0]);
+        free(event->encodings[1]);
         free(event);
     }
 }
@@ -184,7 +188,7 @@ static void send_events(struct watch_hub *hub, const struct message *message)
         const struct watch_message part = {
             .id = message->id,
             .revision = message->revision,
-            .events = (const struct watch_event *const *)(message->events + at),
+            .events = message->events + at,
             .count = count,
             .has_prev = (message->flags & WATCH_PREV_KV) != 0,
             .is_fragment = message->is_fragment || at + count < message->count,

@@ -28,6 +28,12 @@ struct watch_hub;
 
 /* ---- callbacks to the API front end ---- */
 
+/* An encoded event, allocated with malloc(). */
+struct watch_encoding {
+    size_t len_bytes;
+    uint8_t data[];
+};
+
 /*
  * A reference-counted event, shared by all watches that receive it. The front end may use the event
  * only during the callback that delivers it.
@@ -35,6 +41,11 @@ struct watch_hub;
 struct watch_event {
     struct ms_event event;
     unsigned refs;
+    /*
+     * The event in protobuf, without and with its previous value, or NULL. The etcd v3 front end
+     * sets these when several watches receive the event. They are freed with the event.
+     */
+    struct watch_encoding *encodings[2];
     uint8_t data[];
 };
 
@@ -43,7 +54,7 @@ struct watch_message {
     int64_t id; /* The watch id. */
     /* The store's revision when the events were read. No event has a higher revision. */
     uint64_t revision;
-    const struct watch_event *const *events;
+    struct watch_event *const *events;
     size_t count;
     bool has_prev; /* True if the watch requested previous values. */
     /*

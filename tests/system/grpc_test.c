@@ -202,3 +202,75 @@ Test(grpc, calls_outlive_the_workers_that_serve_them)
     grpc_disconnect(&grpc);
     node_finish(&node);
 }
+
+/* Waits for the next response of a call. */
+static struct grpc_field await_response(struct grpc_call *call)
+{
+    struct grpc_field message = {0};
+
+    while (!grpc_next_response(call, &message)) {
+        cr_assert_not(call->is_closed, "%s", call->text);
+        grpc_exchange(&grpc);
+    }
+    return message;
+}
+
+static void put_shared(const char *value)
+{
+    static struct grpc_call call;
+    struct grpc_message request = {0};
+
+    grpc_add_text(&request, 1, "/shared");
+    grpc_add_text(&request, 2, value);
+    grpc_begin(&grpc, &call, "KV/Put", &request, true);
+    while (!call.is_closed) {
+        grpc_exchange(&grpc);
+    }
+    cr_assert_str_eq(call.status, "0", "%s", call.text);
+}
+
+static bool has_value(struct grpc_field kv, const char *value)
+{
+    const struct grpc_field field = grpc_field(kv, 5);
+
+    return field.len_bytes == strlen(value) && memcmp(field.data, value, field.len_bytes) == 0;
+}
+
+/* Watches share the encoding of an event, but differ in their ids and in prev_kv. */
+Test(grpc, watches_of_one_key_get_their_own_responses)
+{
+    static const char *const values[] = {"first", "second", "third"};
+    static struct grpc_call watches[5];
+    const size_t count = sizeof(watches) / sizeof(watches[0]);
+
+    node_start(&node, NULL);
+    grpc_connect(&grpc);
+    put_shared(values[0]);
+    for (size_t i = 0; i < count; i++) {
+        struct grpc_message create = {0};
+        struct grpc_message request = {0};
+
+        grpc_add_text(&create, 1, "/shared");
+        grpc_add_number(&create, 6, i % 2);
+        grpc_add_number(&create, 7, i * 100);
+        grpc_add_bytes(&request, 1, create.bytes, create.len_bytes);
+        grpc_begin(&grpc, &watches[i], "Watch/Watch", &request, false);
+        cr_assert_eq(grpc_field(await_response(&watches[i]), 3).number, 1);
+    }
+    for (size_t step = 1; step < sizeof(values) / sizeof(values[0]); step++) {
+        put_shared(values[step]);
+        for (size_t i = 0; i < count; i++) {
+            const struct grpc_field message = await_response(&watches[i]);
+            const struct grpc_field event = grpc_field(message, 11);
+            const struct grpc_field kv = grpc_field(event, 2);
+            const struct grpc_field prev = grpc_field(event, 3);
+
+            cr_assert_eq(grpc_field(message, 2).number, i * 100);
+            cr_assert_eq(grpc_field(grpc_field(message, 1), 3).number, grpc_field(kv, 3).number);
+            cr_assert(has_value(kv, values[step]));
+            cr_assert(i % 2 == 1 ? has_value(prev, values[step - 1]) : prev.data == NULL);
+        }
+    }
+    grpc_disconnect(&grpc);
+    node_finish(&node);
+}

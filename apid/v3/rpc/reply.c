@@ -1,5 +1,6 @@
 #include "apid/v3/rpc/reply.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -30,6 +31,20 @@ static const struct envelope no_envelope = {"", ""};
 /* Allocates the buffer for an encoded message. Returns NULL on failure. */
 typedef void *alloc_fn(struct http_exchange *exchange, size_t size_bytes);
 
+static void count_sent(const struct reply *reply, size_t len_bytes)
+{
+    if (reply->metrics != NULL) {
+        ms_metrics_add_unshared(reply->metrics, MS_METRIC_GRPC_BYTES_SENT, len_bytes);
+    }
+}
+
+/* Writes the prefix of a gRPC message. */
+static void write_frame(uint8_t dst[static REPLY_FRAME_BYTES], size_t len_bytes)
+{
+    dst[0] = 0; /* The message is not compressed. */
+    ms_be_put_u32(dst + 1, (uint32_t)len_bytes);
+}
+
 /*
  * Encodes a message with its gRPC prefix or JSON envelope. Returns an empty span if `alloc` fails.
  */
@@ -47,12 +62,9 @@ static struct v3_span write_message(const struct reply *reply, const struct enve
         return (struct v3_span){0};
     }
     len_bytes = reply->codec->encode(type, message, text + prefix_bytes, capacity);
-    if (reply->metrics != NULL) {
-        ms_metrics_add_unshared(reply->metrics, MS_METRIC_GRPC_BYTES_SENT, len_bytes);
-    }
+    count_sent(reply, len_bytes);
     if (reply_is_grpc(reply)) {
-        text[0] = 0; /* The message is not compressed. */
-        ms_be_put_u32(text + 1, (uint32_t)len_bytes);
+        write_frame(text, len_bytes);
     } else {
         memcpy(text, envelope->prefix, prefix_bytes);
         memcpy(text + prefix_bytes + len_bytes, envelope->suffix, suffix_bytes);
@@ -155,6 +167,22 @@ void reply_send(const struct reply *reply, const void *message)
         write_message(reply, &result, reply->call->response, message, alloc_chunk);
 
     http_send_chunk(reply->exchange, &headers, (void *)chunk.data, chunk.len_bytes);
+}
+
+void reply_send_with_fields(const struct reply *reply, const void *message, struct v3_span fields)
+{
+    const struct v3_type *type = reply->call->response;
+    const struct response headers = reply_headers(reply);
+    const size_t first_bytes = v3_proto.max_encoded_bytes(type, message);
+    const size_t len_bytes = first_bytes + fields.len_bytes;
+    uint8_t *chunk = http_chunk_alloc(REPLY_FRAME_BYTES + len_bytes);
+
+    assert(reply_is_grpc(reply));
+    count_sent(reply, len_bytes);
+    write_frame(chunk, len_bytes);
+    (void)v3_proto.encode(type, message, chunk + REPLY_FRAME_BYTES, first_bytes);
+    memcpy(chunk + REPLY_FRAME_BYTES + first_bytes, fields.data, fields.len_bytes);
+    http_send_chunk(reply->exchange, &headers, chunk, REPLY_FRAME_BYTES + len_bytes);
 }
 
 struct response reply_headers(const struct reply *reply)

@@ -45,6 +45,10 @@ bool reply_message(const struct reply *reply, const void *message, struct respon
 /* Encodes and sends one message of a streaming response. */
 void reply_send(const struct reply *reply, const void *message);
 
+/* Like reply_send(), but appends a copy of encoded protobuf fields to the message. Only for gRPC.
+ */
+void reply_send_with_fields(const struct reply *reply, const void *message, struct v3_span fields);
+
 /* Returns the status and headers that precede the first message of a stream. */
 struct response reply_headers(const struct reply *reply);
 

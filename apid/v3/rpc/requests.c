@@ -117,10 +117,11 @@ static void handle_message(struct rpc *rpc, struct v3_span *text)
 {
     const struct v3_type *type = rpc->reply.call->request;
     const size_t len_bytes = text->len_bytes;
-    struct ms_err err = {.text = ""};
+    struct ms_err err;
     void *request;
     int rc = MS_EFULL;
 
+    err.text[0] = '\0';
     rpc->is_busy = true;
     rpc->has_processed = true;
     rpc->started = ms_clock_now();

@@ -394,18 +394,18 @@ bool rpc_requires_leader(const struct rpc *rpc)
 
 const struct ms_raft_status *rpc_raft_status(struct v3 *v3)
 {
-    struct ms_raft_status now;
+    const struct ms_raft_status *now = ms_status_page_current(v3->status_page, &v3->status_cache);
 
     /*
      * Ignore a new Raft status whose term is lower than the previous status's term, because clients
      * stop using a member whose term decreases. raftd can report a lower term while it restarts.
      */
-    if (ms_status_page_read(v3->status_page, false, &now) == MS_OK && now.term >= v3->raft.term) {
+    if (now != NULL && now->term >= v3->raft.term) {
         /*
          * Copy everything except the member list, which is large. This code runs for every request
          * and response.
          */
-        memcpy(&v3->raft, &now, offsetof(struct ms_raft_status, members));
+        memcpy(&v3->raft, now, offsetof(struct ms_raft_status, members));
     }
     return &v3->raft;
 }
@@ -426,5 +426,11 @@ struct v3_response_header *rpc_header(struct rpc *rpc, uint64_t revision)
 void rpc_send(struct rpc *rpc, const void *message)
 {
     reply_send(&rpc->reply, message);
+    rpc->has_sent = true;
+}
+
+void rpc_send_with_fields(struct rpc *rpc, const void *message, struct v3_span fields)
+{
+    reply_send_with_fields(&rpc->reply, message, fields);
     rpc->has_sent = true;
 }

@@ -201,6 +201,12 @@ void rpc_end(struct rpc *rpc, enum v3_code code, const char *text);
 void rpc_send(struct rpc *rpc, const void *response);
 
 /*
+ * Like rpc_send(), but appends fields that are already encoded to the message. Only for gRPC.
+ * `fields` is borrowed.
+ */
+void rpc_send_with_fields(struct rpc *rpc, const void *response, struct v3_span fields);
+
+/*
  * Returns true if the client sent the metadata `hasleader: true`. Such a client wants its call to
  * fail when the member has no leader, for example during a partition. requests.c and streams.c send
  * that error, so services do not have to.

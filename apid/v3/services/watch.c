@@ -3,14 +3,16 @@
  * receives their events.
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "apid/v3/services/operation.h"
 #include "apid/v3/services/services.h"
 #include "apid/watch/watch.h"
+#include "common/v3/proto.h"
 
 /* Arena limit for building one response, excluding the keys and values themselves. */
-#define MESSAGE_ARENA_BYTES ((size_t)256 << 20)
+#define MESSAGE_ARENA_BYTES ((size_t)512 << 20)
 
 /* State of one Watch stream, which lives as long as the call. */
 struct watcher {
@@ -25,55 +27,106 @@ static struct v3_span span(const uint8_t *data, size_t len_bytes)
     return (struct v3_span){.data = data, .len_bytes = len_bytes};
 }
 
-static struct v3_key_value *convert_kv(struct v3_arena *arena, const struct ms_kv *kv)
-{
-    struct v3_key_value *out = v3_arena_alloc(arena, sizeof(*out));
+/* Storage for the messages that an Event message points to. */
+struct event_kvs {
+    struct v3_key_value kv;
+    struct v3_key_value prev;
+};
 
-    if (out != NULL) {
-        v3_convert_kv(kv, out);
-    }
-    return out;
-}
-
-/* Converts the event at index `at` to an Event message. Returns false if the arena is full. */
-static bool convert_event(struct v3_arena *arena, const struct watch_message *message, size_t at,
-                          struct v3_event *out)
+/* Converts the event at index `at` to an Event message, which points into `kvs`. */
+static struct v3_event convert_event(const struct watch_message *message, size_t at,
+                                     struct event_kvs *kvs)
 {
     const struct ms_event *event = &message->events[at]->event;
     const struct ms_kv tombstone = {.key = event->kv.key,
                                     .key_bytes = event->kv.key_bytes,
                                     .mod_revision = event->kv.mod_revision};
+    struct v3_event out = {.type = event->deleted ? V3_EVENT_DELETE : V3_EVENT_PUT, .kv = &kvs->kv};
 
-    out->type = event->deleted ? V3_EVENT_DELETE : V3_EVENT_PUT;
-    out->kv = convert_kv(arena, event->deleted ? &tombstone : &event->kv);
+    v3_convert_kv(event->deleted ? &tombstone : &event->kv, &kvs->kv);
     if (message->has_prev && event->has_prev) {
-        out->prev_kv = convert_kv(arena, &event->prev);
-        return out->kv != NULL && out->prev_kv != NULL;
+        v3_convert_kv(&event->prev, &kvs->prev);
+        out.prev_kv = &kvs->prev;
     }
-    return out->kv != NULL;
+    return out;
+}
+
+/*
+ * Returns the protobuf encoding of the `events` field for a message with one event. It is created
+ * for the first watch that receives the event. Returns NULL if no other watch would use it, or if
+ * memory is exhausted.
+ */
+static const struct watch_encoding *shared_encoding(const struct watch_message *message)
+{
+    struct watch_encoding **encoding = &message->events[0]->encodings[message->has_prev];
+
+    if (*encoding == NULL && message->events[0]->refs > 1) {
+        struct event_kvs kvs;
+        struct v3_event event = convert_event(message, 0, &kvs);
+        const struct v3_watch_response response = {.events = {.items = &event, .count = 1}};
+        const size_t len_bytes = v3_proto.max_encoded_bytes(&v3_watch_response_type, &response);
+
+        *encoding = malloc(sizeof(**encoding) + len_bytes);
+        if (*encoding != NULL) {
+            (*encoding)->len_bytes =
+                v3_proto.encode(&v3_watch_response_type, &response, (*encoding)->data, len_bytes);
+        }
+    }
+    return *encoding;
+}
+
+static void send_one_event(struct rpc *rpc, const struct watch_message *message,
+                           struct v3_watch_response *response)
+{
+    const struct watch_encoding *encoding =
+        reply_is_grpc(&rpc->reply) ? shared_encoding(message) : NULL;
+    struct event_kvs kvs;
+    struct v3_event event;
+
+    if (encoding != NULL) {
+        rpc_send_with_fields(rpc, response, span(encoding->data, encoding->len_bytes));
+        return;
+    }
+    event = convert_event(message, 0, &kvs);
+    response->events.items = &event;
+    response->events.count = 1;
+    rpc_send(rpc, response);
+    response->events.items = NULL;
+}
+
+static void send_many_events(struct rpc *rpc, const struct watch_message *message,
+                             struct v3_watch_response *response)
+{
+    struct v3_arena arena;
+    struct event_kvs *kvs;
+
+    v3_arena_init(&arena, MESSAGE_ARENA_BYTES);
+    kvs = v3_arena_alloc(&arena, message->count * sizeof(*kvs));
+    response->events.items = v3_arena_alloc(&arena, message->count * sizeof(struct v3_event));
+    response->events.count = message->count;
+    if (kvs != NULL && response->events.items != NULL) {
+        for (size_t i = 0; i < message->count; i++) {
+            response->events.items[i] = convert_event(message, i, &kvs[i]);
+        }
+        rpc_send(rpc, response);
+    } else {
+        rpc_reject(rpc, V3_ERROR_BUSY);
+    }
+    v3_arena_fini(&arena);
 }
 
 static void on_events(void *ctx, const struct watch_message *message)
 {
-    struct watcher *watcher = ctx;
-    struct v3_watch_response response = {.watch_id = message->id, .fragment = message->is_fragment};
-    struct v3_arena arena;
-    bool ok;
+    struct rpc *rpc = ((struct watcher *)ctx)->rpc;
+    struct v3_watch_response response = {.header = rpc_header(rpc, message->revision),
+                                         .watch_id = message->id,
+                                         .fragment = message->is_fragment};
 
-    v3_arena_init(&arena, MESSAGE_ARENA_BYTES);
-    response.events.items = v3_arena_alloc(&arena, message->count * sizeof(struct v3_event));
-    response.events.count = message->count;
-    ok = response.events.items != NULL;
-    for (size_t i = 0; i < message->count && ok; i++) {
-        ok = convert_event(&arena, message, i, &response.events.items[i]);
-    }
-    if (ok) {
-        response.header = rpc_header(watcher->rpc, message->revision);
-        rpc_send(watcher->rpc, &response);
+    if (message->count == 1) {
+        send_one_event(rpc, message, &response);
     } else {
-        rpc_reject(watcher->rpc, V3_ERROR_BUSY);
+        send_many_events(rpc, message, &response);
     }
-    v3_arena_fini(&arena);
 }
 
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
