@@ -33,7 +33,7 @@ from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
 ONE_NODE = {**streams.PARTS, **single.PARTS}
 OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS}
-GOALS = {**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS}
+GOALS = single.with_cpu({**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS})
 
 
 def run_part(name, results, args):

@@ -10,7 +10,7 @@ import threading
 import time
 
 from servers import ETCD, NODES, Cluster, Etcd, EtcdNode, MetastoreNode, free_port
-from single import KEYS, wrk
+from single import KEYS, busy_wrk, wrk
 
 FAILOVERS = 10
 CATCH_UP_CONNECTIONS = 16
@@ -44,15 +44,12 @@ def throughput(results, directory, args):
 def measure(results, cluster, seconds):
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
-    rate, _, p99 = wrk(leader, leader.put, 64, seconds)
-    results.add("3 nodes: PUT/s at the leader", cluster.name, rate)
+    p99 = busy_wrk(results, "3 nodes: PUT/s at the leader", cluster, leader, leader.put, seconds)
     results.add("3 nodes: PUT p99 at the leader", cluster.name, p99)
     _, p50, _ = wrk(leader, leader.put, 1, max(1, seconds // 2))
     results.add("3 nodes: PUT p50, 1 connection", cluster.name, p50)
-    rate, _, _ = wrk(leader, leader.get, 64, seconds)
-    results.add("3 nodes: GET/s at the leader", cluster.name, rate)
-    rate, _, _ = wrk(follower, follower.put, 64, seconds)
-    results.add("3 nodes: PUT/s through a follower", cluster.name, rate)
+    busy_wrk(results, "3 nodes: GET/s at the leader", cluster, leader, leader.get, seconds)
+    busy_wrk(results, "3 nodes: PUT/s through a follower", cluster, follower, follower.put, seconds)
 
 
 # ---- failover -------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ which maps a name to the program and the options of a metastore node, or to None
 """
 import contextlib
 import dataclasses
+import json
 import os
 import tempfile
 import time
@@ -58,11 +59,11 @@ WORKLOADS = {
     "list": listing("List of {keys:,} keys, pages of 500", 20),
     "watchers": busy("Events for 1,000 watchers of one key", 5),
     "maintenance": paced("Put during maintenance, half of each server's maximum"),
-    "maintenance-equal": paced("Put during maintenance, half of the slowest server's maximum"),
-    "go-put": busy("Put, 64 in flight"),
-    "go-kubernetes": busy("Kubernetes' write, 64 in flight"),
-    "go-range": busy("Range of one key, 64 in flight"),
-    "go-put1": alone("Put, one client"),
+    "maintenance-equal": paced("Put during maintenance, the same load for all"),
+    "go-put": busy("Go client: Put, 64 in flight"),
+    "go-kubernetes": busy("Go client: Kubernetes' write, 64 in flight"),
+    "go-range": busy("Go client: Range of one key, 64 in flight"),
+    "go-put1": alone("Go client: Put, one client"),
     "range1": alone("Range of one key, one client"),
     "serializable1": alone("Serializable Range of one key, one client"),
     "uncached": busy("Serializable Range of one key in {keys:,}, 64 in flight"),
@@ -148,6 +149,9 @@ def load(workload, connections=1, calls=1, **options):
 
 def go_client(results, directory, args):
     """Like kube-apiserver, the Go client sends all calls on one connection."""
+    if not os.path.exists(os.path.join(args.build, "tests/bench", GO_CLIENT)):
+        print("SKIP: the Go load generator has not been built; run make bench PARTS=go")
+        return
     closed_loops({"go-put": load("put", 1, 64, client=GO_CLIENT),
                   "go-range": load("range", 1, 64, client=GO_CLIENT),
                   "go-put1": load("put", client=GO_CLIENT)}, brief=True)(results, directory, args)
@@ -202,6 +206,59 @@ def many_keys(results, directory, args):
             server.kill()
 
 
+# ---- latency during maintenance --------------------------------------------------------------
+
+
+def snapshot_marker(server):
+    """Returns a number that changes whenever the server completes a Raft snapshot."""
+    return server.metric("etcd_debugging_snap_save_total_duration_seconds_count" if isinstance(server, Etcd)
+                         else "metastore_snapshot_index")
+
+
+def compact(server):
+    """Discards all history. etcd responds when it has deleted the revisions."""
+    with server.request("POST", "/v3/maintenance/status", b"{}") as response:
+        request = {"revision": json.load(response)["header"]["revision"], "physical": True}
+    server.request("POST", "/v3/kv/compaction", json.dumps(request).encode()).close()
+
+
+def put_during_maintenance(server, args, data, rate):
+    """Sends Puts at a fixed rate until a compaction, a backup and a snapshot have completed."""
+    fill(server, args, **data)  # one more revision of every key, for the compaction to delete
+    marker = snapshot_marker(server)
+    with Run(server, args, "paced", rate=rate, connections=8, **data) as run:
+        began = time.monotonic()
+        compact(server)
+        with Run(server, args, "backup", **data) as backup:
+            backup.wait()
+        time.sleep(max(0, began + args.seconds - time.monotonic()))
+        while snapshot_marker(server) == marker:
+            if time.monotonic() > began + MAINTENANCE_DEADLINE_S or run.process.poll() is not None:
+                server.fail("did not complete a snapshot under load")
+            time.sleep(0.2)  # metrics can only be polled
+        run.signal()
+        return {**run.result(), "offered": rate}
+
+
+def maintenance(results, directory, args):
+    data = {"keys": max(args.keys // 10, 1), "value_bytes": LIST_VALUE_BYTES}
+    with created(directory, args) as servers:
+        half = {}
+        for server in servers:
+            if isinstance(server, Etcd):
+                server.options += ["--snapshot-count", str(SNAPSHOT_ENTRIES)]
+            server.start()
+            fill(server, args, **data)
+            maximum = measure(server, args, **load("put", 8, 64), seconds=args.seconds, **data)["per_second"]
+            half[server.name] = max(round(maximum / 2), 1)
+        for server in interleaved(servers, args.rounds):
+            result = put_during_maintenance(server, args, data, half[server.name])
+            record(results, "maintenance", server, result)
+            if half[server.name] > min(half.values()):
+                result = put_during_maintenance(server, args, data, min(half.values()))
+            record(results, "maintenance-equal", server, result)
+
+
 PARTS = {
     "put": closed_loops({"put": load("put", 8, 64)}),
     "put3": closed_loops({"put3": load("put", 8, 64)}, clustered=True),
@@ -209,7 +266,9 @@ PARTS = {
     "range": closed_loops({"range": load("range", 64, 640)}),
     "put1": closed_loops({"put1": load("put")}),
     "watchers": closed_loops({"watchers": load("fanout", 11, watches=1000)}),
+    "maintenance": maintenance,
     "list": many_keys,
+    "go": go_client,
     "range1": closed_loops({"range1": load("range"), "serializable1": load("range", serializable=1)}, brief=True),
     "large": closed_loops({"large-range": load("range", 4, 4), "large-put": load("put", 4, 4)},
                           keys=100, value_bytes=1000000, brief=True),

@@ -1,4 +1,5 @@
 """Runs a gRPC load generator, and measures its processor time and that of the server."""
+import contextlib
 import json
 import os
 import subprocess
@@ -54,11 +55,16 @@ class Run:
 
     def signal(self):
         """Starts the workload. A second call ends the workload "paced"."""
-        self.process.stdin.write(b"\n")
+        with contextlib.suppress(BrokenPipeError):  # read_line() reports the failure
+            self.process.stdin.write(b"\n")
+
+    def wait(self):
+        """Returns the load generator's own result, while the server may still be busy."""
+        return json.loads(self.read_line())
 
     def result(self):
         """Waits for the result. Work that the server has deferred counts toward its processor time."""
-        result = json.loads(self.read_line())
+        result = self.wait()
         client_ns = cpu_ns_of(self.process.pid) - self.client_ns
         server_ns = cpu_ns_when_idle(self.pids) - self.server_ns
         operations = result["operations"]

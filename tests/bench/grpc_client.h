@@ -46,6 +46,7 @@ struct grpc_call {
 static struct pollfd grpc_sockets[GRPC_CONNECTIONS_MAX];
 static nghttp2_session *grpc_sessions[GRPC_CONNECTIONS_MAX];
 static size_t grpc_connections;
+static size_t grpc_open_calls;
 
 /* Exits with an error message if the condition `holds` is false. */
 static inline void grpc_require(bool holds, const char *what)
@@ -153,19 +154,21 @@ static inline int grpc_on_header(nghttp2_session *session, const nghttp2_frame *
 }
 
 /*
- * nghttp2 callback that frees a finished call. The benchmark fails if a streaming call ends, or if
- * a unary call ends without a response.
+ * nghttp2 callback that frees a finished call. The benchmark fails if a bidirectional call ends, or
+ * if another call is reset or ends without a response.
  */
 static inline int grpc_on_close(nghttp2_session *session, int32_t id, uint32_t code, void *ctx)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, id);
 
-    (void)code, (void)ctx;
-    grpc_require(call->kind->streams == V3_STREAMS_NOTHING && call->responded,
+    (void)ctx;
+    grpc_require(call->kind->streams != V3_STREAMS_BOTH && call->responded &&
+                     code == NGHTTP2_NO_ERROR,
                  call->kind->grpc_path);
     free(call->in.data);
     free(call->out.data);
     free(call);
+    grpc_open_calls--;
     return 0;
 }
 
@@ -220,6 +223,7 @@ static inline struct grpc_call *grpc_begin(size_t connection, enum v3_call_id id
     call->id = nghttp2_submit_request(call->session, NULL, fields,
                                       sizeof(fields) / sizeof(fields[0]), &provider, call);
     grpc_require(call->id > 0, "beginning a call");
+    grpc_open_calls++;
     return call;
 }
 

@@ -8,6 +8,7 @@
  *   kubernetes   Updates one key per call as kube-apiserver does, while the prefix is watched.
  *   paced        Sends `rate` Puts per second, until a second line arrives on stdin.
  *   list         Reads all keys at one revision, in pages of `page` keys.
+ *   backup       Downloads a backup and discards it.
  *   idle         Creates one watch for each key, on `calls` streams.
  *   fanout       Writes one key that has `watches` watches, at most `rate` times per second.
  *   grant        Grants `leases` leases with the TTL `ttl`. Their IDs start at `first`.
@@ -17,6 +18,7 @@
  * and any error exits the program with status 1.
  */
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 
 #include "common/v3/messages.h"
@@ -26,7 +28,7 @@
 enum {
     KEY_BYTES = 16,
     TXN_OPS_MAX = 128,
-    TXN_BYTES_MAX = 1 << 20,
+    TXN_BYTES = 1 << 18, /* A transaction is full when its values have reached this size. */
     VALUE_POOL_BYTES = 16 << 20,
     WATCHES_PER_STREAM = 10, /* Number of watches on each gRPC stream of the workload fanout. */
     RENEWAL_STREAMS = 8,
@@ -194,8 +196,7 @@ static uint64_t run_fill(void)
         struct v3_txn_request txn = {.success.items = ops};
 
         for (size_t i = 0;
-             i < TXN_OPS_MAX && i * options.value_bytes < TXN_BYTES_MAX && number < options.keys;
-             i++) {
+             i < TXN_OPS_MAX && i * options.value_bytes < TXN_BYTES && number < options.keys; i++) {
             puts[i] =
                 (struct v3_put_request){.key = make_key(keys[i], number++), .value = next_value()};
             ops[txn.success.count++] =
@@ -299,6 +300,29 @@ static uint64_t run_list(void)
     start_measurement();
     list_keys(options.page);
     return listed;
+}
+
+/* ---- a backup -------------------------------------------------------------------------------- */
+
+static uint64_t backup_bytes;
+
+static void on_backup_data(struct grpc_call *call, const void *message)
+{
+    (void)call;
+    backup_bytes += ((const struct v3_snapshot_response *)message)->blob.len_bytes;
+}
+
+static uint64_t run_backup(void)
+{
+    static const struct v3_snapshot_request request;
+
+    start_measurement();
+    send_call(0, V3_CALL_SNAPSHOT, &request, on_backup_data);
+    while (grpc_open_calls > 0) {
+        grpc_wait();
+    }
+    grpc_require(backup_bytes >= options.keys * options.value_bytes, "verifying the backup's size");
+    return backup_bytes;
 }
 
 /* ---- Kubernetes' write ----------------------------------------------------------------------- */
@@ -508,12 +532,16 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         uint64_t (*run)(void); /* Returns the number of operations. */
-    } workloads[] = {{"fill", run_fill},   {"put", run_put},
-                     {"range", run_range}, {"kubernetes", run_kubernetes},
-                     {"paced", run_paced}, {"list", run_list},
-                     {"idle", run_idle},   {"fanout", run_fanout},
-                     {"grant", run_grant}, {"renew", run_renew}};
+    } workloads[] = {{"fill", run_fill},    {"put", run_put},
+                     {"range", run_range},  {"kubernetes", run_kubernetes},
+                     {"paced", run_paced},  {"list", run_list},
+                     {"idle", run_idle},    {"fanout", run_fanout},
+                     {"grant", run_grant},  {"renew", run_renew},
+                     {"backup", run_backup}};
 
+    /* Reusing the buffers of large messages avoids page faults, which would slow the client. */
+    (void)mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    (void)mallopt(M_TRIM_THRESHOLD, 1 << 30);
     (void)setvbuf(stdin, NULL, _IONBF, 0); /* run_paced() polls the descriptor. */
     for (int i = 2; i < argc; i++) {
         set_option(argv[i]);

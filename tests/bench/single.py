@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 
+from generators import cpu_ns_when_idle
 from servers import running
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -31,6 +32,29 @@ def wrk(server, kind, connections, seconds, authorization=None):
     return values["requests"] / (values["duration_us"] / 1e6), values["p50_us"], values["p99_us"]
 
 
+def busy_wrk(results, metric, server, node, kind, seconds):
+    """Records the throughput of 64 connections to a node of the server, and the server's CPU time.
+
+    Returns the p99 latency.
+    """
+    pids = server.pids()
+    before_ns = cpu_ns_when_idle(pids)
+    rate, _, p99 = wrk(node, kind, 64, seconds)
+    results.add(metric, server.name, rate)
+    results.add(metric + ": CPU", server.name, (cpu_ns_when_idle(pids) - before_ns) / 1000 / (rate * seconds))
+    return p99
+
+
+def with_cpu(goals):
+    """Adds a row for the CPU time per request after each throughput row of busy_wrk()."""
+    rows = {}
+    for metric, goal in goals.items():
+        rows[metric] = goal
+        if goal[0] == "/s":
+            rows[metric + ": CPU"] = ("us", None, "", None)
+    return rows
+
+
 def throughput(results, servers, args):
     metastore, etcd, _ = servers
     with running(servers) as active:
@@ -48,13 +72,13 @@ def throughput(results, servers, args):
 
 def measure_server(results, server, seconds):
     if hasattr(server, "put"):
-        rate, _, p99 = wrk(server, server.put, 64, seconds)
-        results.add("PUT/s, 64 connections", server.name, rate)
+        busy_wrk(results, "JSON put/s, 64 connections", server, server, "etcd-put", seconds)
+        busy_wrk(results, "JSON range/s, 64 connections", server, server, "etcd-get", seconds)
+        p99 = busy_wrk(results, "PUT/s, 64 connections", server, server, server.put, seconds)
         results.add("PUT p99, 64 connections", server.name, p99)
         _, p50, _ = wrk(server, server.put, 1, max(1, seconds // 2))
         results.add("PUT p50, 1 connection", server.name, p50)
-    rate, _, p99 = wrk(server, server.get, 64, seconds)
-    results.add("GET/s, 64 connections", server.name, rate)
+    p99 = busy_wrk(results, "GET/s, 64 connections", server, server, server.get, seconds)
     results.add("GET p99, 64 connections", server.name, p99)
     _, p50, _ = wrk(server, server.get, 1, max(1, seconds // 2))
     results.add("GET p50, 1 connection", server.name, p50)
@@ -113,6 +137,8 @@ GOALS = {
                               and (y is None or m >= 0.7 * y)),
     "GET p99, 64 connections": ("us", "bare h2o", "", None),
     "GET p50, 1 connection": ("us", "bare h2o", "", None),
+    "JSON put/s, 64 connections": ("/s", None, ">= 4 x etcd", lambda m, e, y: e is None or m >= 4 * e),
+    "JSON range/s, 64 connections": ("/s", None, ">= 8 x etcd", lambda m, e, y: e is None or m >= 8 * e),
     "load PUT/s, distinct keys": ("/s", None, "", None),
     "memory engine / raw bytes": ("x", None, "<= 2.2", lambda m, e, y: m <= 2.2),
     "PSS after loading": ("MB", None, "", None),

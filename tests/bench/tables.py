@@ -39,6 +39,10 @@ class Row:
     def metric(self):
         return f"{self.workload}: {self.figure}"
 
+    def labels(self, previous):
+        """Returns the first two cells. A workload is named only in the first of its rows."""
+        return ["" if previous and previous.workload == self.workload else self.title, FIGURES[self.figure][0]]
+
     def goal(self, engine):
         goal = WORKLOADS[self.workload].figures[self.figure]
         return goal[ENGINES.index(engine)] if isinstance(goal, tuple) else goal
@@ -104,8 +108,7 @@ def cells_of(rows, etcd_version):
     lines = [["Workload", "Figure", f"etcd {etcd_version or '(absent)'}", "Memory engine", "Factor", "RocksDB",
               "Factor", "Goal"]]
     for previous, row in zip([None, *rows], rows):
-        line = ["" if previous and previous.workload == row.workload else row.title, FIGURES[row.figure][0],
-                row.value_text(ETCD) + row.spread_text(ETCD)]
+        line = [*row.labels(previous), row.value_text(ETCD) + row.spread_text(ETCD)]
         for engine in ENGINES:
             line += [row.value_text(engine) + row.spread_text(engine), row.factor_text(engine)]
         lines.append(line + [row.goal_text()])
