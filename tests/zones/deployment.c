@@ -18,6 +18,7 @@
 #include "tests/support/admin.h"
 #include "tests/support/check.h"
 #include "tests/support/cluster_state.h"
+#include "tests/support/http.h"
 
 enum {
     EXIT_SKIPPED = 77,
@@ -196,6 +197,13 @@ static void start_nodes(struct deployment *deployment)
     for (size_t i = cluster->initial_members; i < cluster->node_count; i++) {
         add_replica(cluster, i);
     }
+    for (size_t i = 0; i < cluster->node_count; i++) {
+        while (deployment_get(deployment, i, "/readyz") != 200) {
+            check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < NODE_DEADLINE_MS,
+                       "node %zu did not catch up", i + 1);
+            deployment_pause(deployment);
+        }
+    }
 }
 
 void deployment_start(struct deployment *deployment, const struct layout *layout)
@@ -288,6 +296,17 @@ size_t deployment_leader_in(const struct deployment *deployment, char zone)
         }
     }
     return CLUSTER_NODES_MAX;
+}
+
+int deployment_get(const struct deployment *deployment, size_t position, const char *path)
+{
+    struct http_client *client = http_client_create(deployment->cluster.nodes[position].node.url);
+    struct http_response response = {0};
+    const int status = http_get(client, path, &response);
+
+    http_response_fini(&response);
+    http_client_destroy(client);
+    return status;
 }
 
 void deployment_pause(const struct deployment *deployment)

@@ -67,6 +67,9 @@ uint64_t deployment_term(const struct deployment *deployment);
 /* Returns the position of a node in `zone` that is the leader, or CLUSTER_NODES_MAX. */
 size_t deployment_leader_in(const struct deployment *deployment, char zone);
 
+/* Sends a GET request to a node, and returns the HTTP status, or 0 if there is no response. */
+int deployment_get(const struct deployment *deployment, size_t position, const char *path);
+
 /* Discards the nodes' notifications and sleeps briefly. Call it between two polls. */
 void deployment_pause(const struct deployment *deployment);
 

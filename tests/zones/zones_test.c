@@ -162,17 +162,6 @@ static bool run_slow_links(void)
     return outages_run(&options);
 }
 
-static int get_status(size_t position, const char *path)
-{
-    struct http_client *client = http_client_create(deployment.cluster.nodes[position].node.url);
-    struct http_response response = {0};
-    const int status = http_get(client, path, &response);
-
-    http_response_fini(&response);
-    http_client_destroy(client);
-    return status;
-}
-
 static uint64_t get_metric(size_t position, const char *name)
 {
     struct http_client *client = http_client_create(deployment.cluster.nodes[position].node.url);
@@ -197,7 +186,7 @@ static void wait_for_staleness(size_t position, bool is_stale)
 
     while (is_stale ? get_metric(position, "metastore_staleness_seconds") < STALE_S
                     : get_metric(position, "metastore_staleness_seconds") > 0 ||
-                          get_status(position, "/readyz") != 200) {
+                          deployment_get(&deployment, position, "/readyz") != 200) {
         check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < NODE_DEADLINE_MS,
                    "the replica does not report that it is %s", is_stale ? "stale" : "current");
         deployment_pause(&deployment);
@@ -235,7 +224,8 @@ static bool run_slow_replica(void)
     deployment_cut(&deployment, 'd', "abc", true);
     wait_for_staleness(replica, true);
     measure(replica, LATENCY_LOCAL_READ, 0);
-    check_that(get_status(replica, "/probe") == 503 && get_status(replica, "/readyz") == 503,
+    check_that(deployment_get(&deployment, replica, "/probe") == 503 &&
+                   deployment_get(&deployment, replica, "/readyz") == 503,
                "a replica that is cut off must reject linearizable reads, and must not be ready");
     deployment_cut(&deployment, 'd', "abc", false);
     wait_for_staleness(replica, false);
