@@ -142,6 +142,22 @@ void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_
     check_commit(health);
 }
 
+bool health_excuse_silence(struct health *health)
+{
+    if (health->silent_ticks == 0 || health->basic->term == health->diverged_term) {
+        return false;
+    }
+    health->silent_ticks = 0;
+    return true;
+}
+
+void health_excuse_commit_delay(struct health *health)
+{
+    if (!health->quorum_stalled) {
+        health->waiting_ticks = 0;
+    }
+}
+
 void health_leader_changed(struct health *health)
 {
     health->leader_term = health->basic->term;

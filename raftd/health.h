@@ -69,6 +69,15 @@ struct health {
 void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_ms,
                  bool has_storaged);
 
+/*
+ * Records that part of a message from the leader has arrived. Returns true if the core must be
+ * told, because no complete message has arrived since the last tick.
+ */
+bool health_excuse_silence(struct health *health);
+
+/* Records that entries are still on their way to a voter, so a late commit is not a stall. */
+void health_excuse_commit_delay(struct health *health);
+
 /* Records that a new leader has become known. */
 void health_leader_changed(struct health *health);
 

@@ -258,6 +258,13 @@ static enum ms_reachability reachability_of(const struct member_reports *reports
                                                                      : MS_UNREACHABLE;
 }
 
+bool member_reports_is_leader(const struct member_reports *reports, node_id peer)
+{
+    const size_t at = position_of(reports, peer);
+
+    return at < reports->count && reports->members[at].report.is_leader;
+}
+
 bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
                                struct ms_instant now)
 {

@@ -6,7 +6,7 @@
  * member, at an interval and whenever its problems change. No leader is involved, and a report is
  * never forwarded. A report that is not renewed expires.
  *
- * Reachability comes from the activity on the two connections to a member, and not from its
+ * Reachability comes from the activity on the connections to a member, and not from its
  * reports. It is therefore also known for a release that sends no reports.
  */
 #ifndef METASTORE_RAFTD_MEMBER_REPORTS_H
@@ -65,6 +65,9 @@ void member_reports_connected(struct member_reports *reports, node_id peer, stru
 
 /* Records that a peer's process has gone away, or that the connection to it is lost. */
 void member_reports_lost(struct member_reports *reports, node_id peer);
+
+/* Returns true if the peer's last report, however old, says that the peer is the leader. */
+bool member_reports_is_leader(const struct member_reports *reports, node_id peer);
 
 /* Returns true if a peer has been found to be unreachable in at least one direction. */
 bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,

@@ -230,6 +230,16 @@ static bool is_forwarding(const struct store *store)
            status.leader != 0 && status.role != MS_RAFT_LEADER;
 }
 
+/*
+ * Returns true if raftd reports that data is waiting for the link to the leader. A late proposal is
+ * then probably still in transit, and a second copy would delay it further.
+ */
+static bool is_link_saturated(const struct store *store)
+{
+    return ms_metrics_peek(ms_metrics_page_of(store->options.metrics), MS_ROLE_RAFTD, 0,
+                           MS_METRIC_PEER_LEADER_LINK_SATURATED) != 0;
+}
+
 bool proposals_next_repeat(const struct store *store, struct ms_instant *out)
 {
     struct ms_instant oldest;
@@ -252,7 +262,7 @@ void proposals_repeat(struct store *store, struct ms_instant now)
         return;
     }
     store->repeated_at = now;
-    if (is_forwarding(store)) {
+    if (is_forwarding(store) && !is_link_saturated(store)) {
         const struct ms_instant limit = {.ns = now.ns - store->options.election_timeout_ms *
                                                             MS_CLOCK_NS_PER_MS};
 

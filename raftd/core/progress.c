@@ -94,6 +94,7 @@ static void inflights_reset(struct inflights *inflights)
 static void enter(struct progress *progress, enum raft_progress_state state)
 {
     progress->flow_paused = false;
+    progress->is_probe_sent = false;
     progress->pending_snapshot = 0;
     progress->state = state;
     inflights_reset(&progress->inflights);
@@ -145,6 +146,7 @@ void progress_sent(struct progress *progress, size_t count, uint64_t bytes)
     assert(progress->state != RAFT_PROGRESS_SNAPSHOT);
     if (progress->state == RAFT_PROGRESS_PROBE) {
         progress->flow_paused = progress->flow_paused || count > 0;
+        progress->is_probe_sent = progress->is_probe_sent || count > 0;
         return;
     }
     if (count > 0) {
@@ -194,6 +196,7 @@ bool progress_decrease(struct progress *progress, raft_index rejected, raft_inde
         }
         progress->next = max_index(min_index(rejected, hint + 1), progress->match + 1);
         progress->flow_paused = false;
+        progress->is_probe_sent = false;
     }
     progress->sent_commit = min_index(progress->sent_commit, progress->next - 1);
     return true;

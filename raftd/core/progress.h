@@ -62,6 +62,7 @@ struct progress {
     enum raft_progress_state state;
     bool recent_active; /* True if the member has responded since the last quorum check. */
     bool flow_paused;   /* True if MsgApps are paused until the member responds again. */
+    bool is_probe_sent; /* In the probe state, true once the entries at `next` have been sent. */
     bool is_learner;
     bool fetch_wait; /* True while waiting for storage to load the member's next entries. */
     enum quorum_vote vote;
@@ -77,6 +78,7 @@ struct progress {
      * configuration since the term began.
      */
     uint64_t session;
+    uint64_t max_message_bytes; /* If not 0, a further limit on the size of a MsgApp. */
     struct inflights inflights;
 };
 

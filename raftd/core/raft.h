@@ -486,6 +486,7 @@ struct raft_options {
      *   - A leader that has removed itself confirms reads with the remaining voters.
      *   - Responses sent before a member was removed and added again are ignored.
      *   - A voter's ReadIndex request counts toward the quorum that confirms it.
+     *   - A repeated probe carries no entries, because the first one may still be in transit.
      */
     bool etcd_rules_only;
     enum raft_read_mode read_mode;
@@ -627,6 +628,17 @@ int raft_forget_leader(struct raft *raft);
 void raft_step_down(struct raft *raft);
 /* Reports that the last message to a peer could not be sent. */
 int raft_report_unreachable(struct raft *raft, node_id peer);
+/*
+ * Reports that part of a message from a peer has arrived. A leader counts the peer as active for
+ * its quorum check. A follower of that peer restarts its election timer, and sends a heartbeat
+ * response that confirms no read. Do not use this function with RAFT_READ_LEASE.
+ */
+int raft_report_contact(struct raft *raft, node_id peer);
+/*
+ * Replaces max_inflight_bytes for one peer, and shortens the MsgApps so that two of them fit
+ * into that limit. Does nothing if max_bytes is 0 or the peer is not a member.
+ */
+void raft_limit_inflight(struct raft *raft, node_id peer, uint64_t max_bytes);
 /* Reports whether a MsgSnap and its snapshot data were delivered to a peer. */
 int raft_report_snapshot(struct raft *raft, node_id peer, bool failed);
 /*

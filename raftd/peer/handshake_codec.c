@@ -124,7 +124,7 @@ int peer_handshake_codec_get_hello(const uint8_t *bytes, size_t len_bytes, struc
 {
     struct peers_hello hello;
 
-    if (len_bytes != PEER_HANDSHAKE_HELLO_BYTES || bytes[OFFSET_CHANNEL] > PEER_CHANNEL_SNAPSHOT ||
+    if (len_bytes != PEER_HANDSHAKE_HELLO_BYTES || bytes[OFFSET_CHANNEL] > PEER_CHANNEL_ENTRIES ||
         (bytes[OFFSET_HELLO_FLAGS] & ~FLAG_BOOTSTRAPPING) != 0 ||
         !sodium_is_zero(bytes + OFFSET_ZERO, OFFSET_CLUSTER_ID - OFFSET_ZERO)) {
         return MS_EPROTO;

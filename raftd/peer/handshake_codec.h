@@ -49,13 +49,16 @@
 #include "raftd/peer/identity.h"
 
 #define PEER_HANDSHAKE_VERSION_MIN    3u
-#define PEER_HANDSHAKE_VERSION_MAX    3u
+#define PEER_HANDSHAKE_VERSION_MAX    4u
 #define PEER_HANDSHAKE_MAGIC          "MSPR"
 #define PEER_HANDSHAKE_PREAMBLE_BYTES 40u
 #define PEER_HANDSHAKE_HELLO_BYTES    56u
 #define PEER_HANDSHAKE_TEXT_MAX       200u
 #define PEER_HANDSHAKE_RESULT_MAX     (4u + PEER_HANDSHAKE_TEXT_MAX)
 #define PEER_HANDSHAKE_WELCOME_MAX    (PEER_HANDSHAKE_HELLO_BYTES + PEER_HANDSHAKE_RESULT_MAX)
+
+/* The first version with the entries channel, flow control and compression. */
+#define PEER_HANDSHAKE_VERSION_BULK 4u
 
 enum peer_channel {
     /*
@@ -64,6 +67,7 @@ enum peer_channel {
     PEER_CHANNEL_NONE = 0,
     PEER_CHANNEL_MESSAGES = 1,
     PEER_CHANNEL_SNAPSHOT = 2,
+    PEER_CHANNEL_ENTRIES = 3,
 };
 
 /* The first bytes that this node sends in the handshake (the preamble). */

@@ -31,6 +31,7 @@ void peers_handle_closed(struct peers *peers)
         void *ctx = peers->closed_ctx;
 
         peer_tls_destroy(peers->tls);
+        peer_compressor_fini(&peers->compressor);
         free(peers);
         closed(ctx);
     }

@@ -54,6 +54,8 @@ struct fake_network {
     /* The latest health report to each node. `controls` omits these periodic messages. */
     struct fake_control reports[FIXTURE_MEMBERS_MAX];
     uint32_t round_trip_us[FIXTURE_MEMBERS_MAX];
+    uint64_t in_flight_limit[FIXTURE_MEMBERS_MAX];
+    struct peers_transit transit[FIXTURE_MEMBERS_MAX];
     bool is_remote[FIXTURE_MEMBERS_MAX];
     struct peers_activity activity[FIXTURE_MEMBERS_MAX]; /* Set by the test. */
     struct fake_transfer transfers[64];
@@ -131,6 +133,22 @@ static inline void network_set_remote(struct peers *peers, node_id peer, bool is
     if (peer < FIXTURE_MEMBERS_MAX) {
         ((struct fake_network *)peers)->is_remote[peer] = is_remote;
     }
+}
+
+/* Returns the limit that the test has set for the peer. 0 keeps the core's own limit. */
+static inline uint64_t network_in_flight_limit(const struct peers *peers, node_id peer)
+{
+    const struct fake_network *network = (const struct fake_network *)peers;
+
+    return peer < FIXTURE_MEMBERS_MAX ? network->in_flight_limit[peer] : 0;
+}
+
+/* Returns the progress that the test has set for the peer. */
+static inline struct peers_transit network_poll_transit(struct peers *peers, node_id peer)
+{
+    const struct peers_transit none = {0};
+
+    return peer < FIXTURE_MEMBERS_MAX ? ((struct fake_network *)peers)->transit[peer] : none;
 }
 
 /* Returns the activity that the test has set for the peer. */
@@ -233,6 +251,8 @@ static inline struct peers_network network_calls(struct fake_network *network)
                                   .is_connected = network_is_connected,
                                   .round_trip_us = network_round_trip_us,
                                   .set_remote = network_set_remote,
+                                  .in_flight_limit = network_in_flight_limit,
+                                  .poll_transit = network_poll_transit,
                                   .poll_activity = network_poll_activity,
                                   .set_members = network_set_members,
                                   .revalidate = network_revalidate,

@@ -58,6 +58,104 @@ Test(node_peers, failed_send_is_reported_to_the_core)
     cluster_destroy(cluster);
 }
 
+/* ---- long transfers ---- */
+
+/* Delivers the latest health report of node 1, which the fixture does not do. */
+static void deliver_reports_of_1(struct cluster *cluster)
+{
+    for (node_id to = 2; to <= 3; to++) {
+        const struct fake_control *report = &cluster->worlds[1]->network.reports[to];
+
+        cluster->events[to].control_message(cluster->events[to].ctx, 1, report->kind, report->data,
+                                            report->len_bytes);
+    }
+}
+
+/* Advances time while the heartbeats of node 1 are lost. Its other messages arrive. */
+static void tick_without_heartbeats(struct cluster *cluster, unsigned count)
+{
+    struct fake_network *network = &cluster->worlds[1]->network;
+
+    for (unsigned tick = 0; tick < count; tick++) {
+        for (node_id id = 1; id <= 3; id++) {
+            world_tick(cluster->worlds[id], CLUSTER_TICK_MS);
+        }
+        world_run_ok(cluster->worlds[1]);
+        for (size_t i = 0; i < network->message_count; i++) {
+            if (network->messages[i].type == RAFT_MSG_HEARTBEAT) {
+                network->messages[i].to = 0;
+            }
+        }
+        cluster_settle(cluster);
+    }
+}
+
+static void set_receiving_from_1(struct cluster *cluster)
+{
+    deliver_reports_of_1(cluster);
+    cluster->worlds[2]->network.transit[1].is_receiving = true;
+    cluster->worlds[3]->network.transit[1].is_receiving = true;
+}
+
+Test(node_peers, bytes_from_the_leader_replace_heartbeats_but_confirm_no_read)
+{
+    struct cluster *cluster = create_with_leader_1();
+    const raft_term term = cluster_status(cluster, 1).term;
+    struct raftd_node *leader = cluster->worlds[1]->node;
+
+    set_receiving_from_1(cluster);
+    api_read(cluster->worlds[1], 0, 1);
+    tick_without_heartbeats(cluster, 50);
+    cr_assert_eq(cluster_leader(cluster), 1);
+    for (node_id id = 1; id <= 3; id++) {
+        cr_assert_eq(cluster_status(cluster, id).term, term);
+        cr_assert_eq(cluster->worlds[id]->node->basic.lead, 1);
+    }
+    cr_assert_eq(leader->reads.count, 1, "the read must still be waiting");
+    cluster_destroy(cluster);
+}
+
+Test(node_peers, bytes_from_a_follower_keep_the_quorum_active)
+{
+    struct cluster *cluster = create_with_leader_1();
+
+    cluster->worlds[1]->network.transit[2].is_receiving = true;
+    cluster->blocked[2][1] = cluster->blocked[3][1] = true;
+    cluster_tick(cluster, 50);
+    cr_assert_eq(cluster->worlds[1]->node->basic.state, RAFT_STATE_LEADER);
+    cluster_destroy(cluster);
+}
+
+Test(node_peers, leader_that_hears_nobody_is_replaced_although_its_bytes_arrive)
+{
+    struct cluster *cluster = create_with_leader_1();
+
+    set_receiving_from_1(cluster);
+    cluster->blocked[2][1] = cluster->blocked[3][1] = true;
+    for (unsigned tick = 0; tick < 80; tick++) {
+        cluster_tick(cluster, 1);
+        deliver_reports_of_1(cluster);
+    }
+    cr_assert_gt(cluster->worlds[2]->node->basic.lead, 1);
+    cluster_destroy(cluster);
+}
+
+Test(node_peers, lasting_backlog_to_the_leader_is_published)
+{
+    struct cluster *cluster = create_with_leader_1();
+    struct world *follower = cluster->worlds[2];
+
+    follower->network.transit[1].has_outgoing_backlog = true;
+    cluster_tick(cluster, 1);
+    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 0);
+    cluster_tick(cluster, 1);
+    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 1);
+    follower->network.transit[1].has_outgoing_backlog = false;
+    cluster_tick(cluster, 10);
+    cr_assert_eq(world_metric(follower, MS_METRIC_PEER_LEADER_LINK_SATURATED), 0);
+    cluster_destroy(cluster);
+}
+
 /* ---- invalid input ---- */
 
 static void receive(struct cluster *cluster, node_id at, const struct raft_message *message)

@@ -204,6 +204,24 @@ Test(proposals, follower_resends_after_an_election_timeout)
     (void)close(fd);
 }
 
+Test(proposals, nothing_is_repeated_while_the_link_to_the_leader_is_saturated)
+{
+    struct ms_metrics *raftd;
+    int fd;
+
+    fixture_start(TEST_TIMEOUT_MS);
+    raftd = ms_metrics_slot(fixture.metrics_page, MS_ROLE_RAFTD, 0);
+    ms_metrics_set(raftd, MS_METRIC_PEER_LEADER_LINK_SATURATED, 1);
+    fixture.apid.store->options.election_timeout_ms = 50;
+    fixture_status_of(MS_RAFT_FOLLOWER, 2, 1);
+    fd = fixture_connect(fixture.port);
+    fixture_start_put(fd, "/a", "v");
+    cr_assert_eq(count_proposals(200), 1);
+    ms_metrics_set(raftd, MS_METRIC_PEER_LEADER_LINK_SATURATED, 0);
+    cr_assert_geq(count_proposals(200), 1);
+    (void)close(fd);
+}
+
 Test(proposals, nothing_is_repeated_on_the_leader_or_without_one)
 {
     int fd;

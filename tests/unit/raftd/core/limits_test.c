@@ -58,6 +58,61 @@ Test(raft_limits, dropped_batch_leaves_no_pending_conf_change)
     fixture_fini(&f);
 }
 
+/* Returns the number of entries in the queued MsgApps for a node. */
+static size_t queued_entries(node_id to)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < f.queued; i++) {
+        count += f.queue[i].to == to ? f.queue[i].entries.count : 0;
+    }
+    return count;
+}
+
+Test(raft_limits, repeated_probe_carries_no_entries_and_recovers_from_a_loss)
+{
+    struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESP, .from = 2, .to = 1};
+
+    fixture_prepare(&f, 3);
+    start();
+    response.term = fixture_status(&f, 1).term;
+    cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 2), MS_OK);
+    cr_assert_eq(fixture_propose(&f, 1, "large"), MS_OK);
+    for (int i = 0; i < 5; i++) {
+        cr_assert_eq(raft_step(f.nodes[0].raft, &response), MS_OK);
+    }
+    fixture_flush(&f, 1);
+    cr_assert_eq(fixture_count(&f, RAFT_MSG_APP, 2), 6);
+    cr_assert_eq(queued_entries(2), 1);
+    fixture_run(&f);
+
+    cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 2), MS_OK);
+    fixture_isolate(&f, 2, true);
+    cr_assert_eq(fixture_propose(&f, 1, "lost"), MS_OK);
+    fixture_run(&f);
+    fixture_isolate(&f, 2, false);
+    fixture_tick(&f, 1, 1);
+    fixture_run(&f);
+    cr_assert_eq(fixture_status(&f, 2).applied, 3);
+    fixture_fini(&f);
+}
+
+Test(raft_limits, inflight_limit_of_one_peer_does_not_affect_the_others)
+{
+    fixture_prepare(&f, 3);
+    start();
+    raft_limit_inflight(f.nodes[0].raft, 2, 20);
+    for (int i = 0; i < 5; i++) {
+        cr_assert_eq(fixture_propose(&f, 1, "1234567890"), MS_OK);
+    }
+    fixture_flush(&f, 1);
+    cr_assert_eq(queued_entries(2), 2);
+    cr_assert_eq(queued_entries(3), 5);
+    fixture_run(&f);
+    cr_assert_eq(fixture_status(&f, 2).applied, 6);
+    fixture_fini(&f);
+}
+
 Test(raft_limits, inflight_byte_limit_pauses_replication)
 {
     fixture_prepare(&f, 3);

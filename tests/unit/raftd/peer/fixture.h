@@ -363,6 +363,9 @@ static inline struct network *network_create(bool has_key, size_t count)
     for (node_id a = 1; a <= count; a++) {
         for (node_id b = 1; b < a; b++) {
             network_until(network, network_linked(network, a, b));
+            /* Each direction has a connection for messages and one for log entries. */
+            network_until(network, network_node(network, a)->validated_new[b] >= 4 &&
+                                       network_node(network, b)->validated_new[a] >= 4);
         }
     }
     return network;

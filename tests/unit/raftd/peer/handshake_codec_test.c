@@ -21,7 +21,7 @@ Test(peer_handshake, preamble_mismatches_have_distinct_errors)
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, false), MS_EPERM);
     encrypted.bytes[6] |= 4;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);
-    encrypted.bytes[4]--;
+    encrypted.bytes[4] = PEER_HANDSHAKE_VERSION_MIN - 1;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EUNAVAILABLE);
     encrypted.bytes[0]++;
     cr_assert_eq(peer_handshake_codec_check_preamble(encrypted.bytes, true), MS_EPROTO);

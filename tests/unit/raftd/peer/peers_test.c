@@ -340,6 +340,7 @@ Test(peers, removed_member_receives_its_queued_messages)
     struct network *network = network_create(false, 2);
     struct fixture_node *one = network_node(network, 1);
     struct fixture_node *two = network_node(network, 2);
+    uint64_t commit_sum = 0;
 
     for (uint64_t i = 0; i < 20; i++) {
         cr_assert_eq(network_send_entry(network, 1, 2, 1024 * 1024, 1), MS_OK);
@@ -348,7 +349,10 @@ Test(peers, removed_member_receives_its_queued_messages)
     network_set_members(network, 1, 1);
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 78), MS_EPEER);
     network_until(network, two->message_count == 21);
-    cr_assert_eq(two->messages[20].commit, 77);
+    for (size_t i = 0; i < two->message_count; i++) {
+        commit_sum += two->messages[i].commit;
+    }
+    cr_assert_eq(commit_sum, 20 + 77);
     network_until(network, one->disconnected[2] == 1);
     network_until(network, two->disconnected[1] == 1);
     network_destroy(network);
@@ -569,8 +573,8 @@ Test(peers, changed_hello_is_resent)
     cr_assert_eq(two->validated[1], validated, "an unchanged hello must not be resent");
     one->conf_index = 5;
     peers_revalidate(one->peers);
-    /* One hello message arrives on each of the two connections. */
-    network_until(network, two->validated[1] == validated + 2);
+    /* One hello message arrives on each of the four connections. */
+    network_until(network, two->validated[1] == validated + 4);
     cr_assert_gt(validated_new, 0);
     cr_assert_eq(two->validated_new[1], validated_new, "the connections must not be reestablished");
     cr_assert_eq(two->theirs[1].conf_index, 5);

@@ -393,6 +393,7 @@ struct wiretap {
     uv_timer_t pause;
     size_t flip_at; /* Offset of the byte to corrupt, or SIZE_MAX for none. */
     bool open;
+    struct wiretap *entries; /* Forwards the second connection, for log entries. Owned. */
 };
 
 static void wiretap_disconnect(struct wiretap *tap)
@@ -403,6 +404,12 @@ static void wiretap_disconnect(struct wiretap *tap)
         (void)close(tap->fds[i]);
     }
     tap->open = false;
+}
+
+static void wiretap_disconnect_both(struct wiretap *tap)
+{
+    wiretap_disconnect(tap);
+    wiretap_disconnect(tap->entries);
 }
 
 static void wiretap_on_bytes(uv_poll_t *handle, int status, int events);
@@ -451,12 +458,13 @@ static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
 
 static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
 {
-    struct wiretap *tap = handle->data;
-    int fd = accept4(tap->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    struct wiretap *first = handle->data;
+    struct wiretap *tap = first->open ? first->entries : first;
+    int fd = accept4(first->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
     (void)status;
     (void)events;
-    if (fd < 0 || tap->open || tap->target_port == 0) {
+    if (fd < 0 || tap->open || first->target_port == 0) {
         if (fd >= 0) {
             (void)close(fd);
         }
@@ -465,7 +473,7 @@ static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
     tap->open = true;
     tap->recorded_bytes = 0;
     tap->fds[0] = fd;
-    tap->fds[1] = raw_client_connect(tap->target_port);
+    tap->fds[1] = raw_client_connect(first->target_port);
     for (size_t i = 0; i < 2; i++) {
         cr_assert_eq(uv_poll_init(handle->loop, &tap->sides[i], tap->fds[i]), 0);
         tap->sides[i].data = tap;
@@ -485,6 +493,11 @@ static struct network *wiretap_create(struct wiretap *tap)
     cr_assert_eq(uv_poll_start(&tap->listener, UV_READABLE, wiretap_on_accept), 0);
     cr_assert_eq(uv_timer_init(&network->loop, &tap->pause), 0);
     tap->pause.data = tap;
+    tap->entries = calloc(1, sizeof(*tap->entries));
+    cr_assert_not_null(tap->entries);
+    tap->entries->flip_at = SIZE_MAX;
+    cr_assert_eq(uv_timer_init(&network->loop, &tap->entries->pause), 0);
+    tap->entries->pause.data = tap->entries;
     network_start(network, 1);
     network_start(network, 2);
     tap->target_port = network_node(network, 2)->port;
@@ -502,11 +515,13 @@ static void wiretap_begin(struct wiretap *tap, struct network *network)
 
 static void wiretap_destroy(struct wiretap *tap, struct network *network)
 {
-    wiretap_disconnect(tap);
+    wiretap_disconnect_both(tap);
     uv_close((uv_handle_t *)&tap->listener, NULL);
+    uv_close((uv_handle_t *)&tap->entries->pause, NULL);
     uv_close((uv_handle_t *)&tap->pause, NULL);
     (void)close(tap->listen_fd);
     network_destroy(network);
+    free(tap->entries);
 }
 
 Test(peers_untrusted, recorded_connection_cannot_be_replayed)
@@ -521,13 +536,13 @@ Test(peers_untrusted, recorded_connection_cannot_be_replayed)
     network_until(network, peers_is_connected(one->peers, 2));
     cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_OK);
     peers_flush(one->peers);
-    network_until(network, two->message_count == 1);
+    network_until(network, two->message_count == 1 && two->validated[1] == 2);
 
     fd = raw_client_connect(two->port);
     raw_client_send(fd, tap.recorded, tap.recorded_bytes);
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 2).connections_rejected, 1);
-    cr_assert_eq(two->validated[1], 1);
+    cr_assert_eq(two->validated[1], 2);
     cr_assert_eq(two->message_count, 1);
     cr_assert(peers_is_connected(one->peers, 2));
     (void)close(fd);
@@ -606,8 +621,8 @@ Test(peers_untrusted, nothing_readable_is_on_the_wire)
     cr_assert_eq(network_send_entry(network, 1, 2, 5000, 'x'), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 2)->message_count == 1);
-    cr_assert_gt(tap.recorded_bytes, 5000);
-    cr_assert_null(memmem(tap.recorded, tap.recorded_bytes, "xxxxxxxx", 8));
+    cr_assert_gt(tap.entries->recorded_bytes, 5000);
+    cr_assert_null(memmem(tap.entries->recorded, tap.entries->recorded_bytes, "xxxxxxxx", 8));
     wiretap_destroy(&tap, network);
 }
 
@@ -623,7 +638,7 @@ Test(peers_untrusted, stalled_connection_times_out)
     (void)uv_poll_stop(&tap.sides[0]);
     (void)uv_poll_stop(&tap.sides[1]);
     network_until(network, one->disconnected[2] == 1);
-    wiretap_disconnect(&tap);
+    wiretap_disconnect_both(&tap);
     network_until(network, one->connected[2] == 2);
     wiretap_destroy(&tap, network);
 }
@@ -639,11 +654,27 @@ Test(peers_untrusted, slow_connection_does_not_time_out)
     cr_assert_eq(setsockopt(tap.listen_fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small)), 0);
     wiretap_begin(&tap, network);
     network_until(network, peers_is_connected(one->peers, 2));
-    tap.pause_ms = 4;
+    tap.entries->pause_ms = 4;
     cr_assert_eq(network_send_entry(network, 1, 2, 4 * 1024 * 1024, 'x'), MS_OK);
     peers_flush(one->peers);
     network_until(network, network_node(network, 2)->message_count == 1);
     cr_assert_eq(one->disconnected[2], 0);
+    wiretap_destroy(&tap, network);
+}
+
+/* The owner must learn that entries were lost, although the message connection still works. */
+Test(peers_untrusted, losing_the_entries_connection_is_a_disconnect)
+{
+    struct wiretap tap;
+    struct network *network = wiretap_create(&tap);
+    struct fixture_node *one = network_node(network, 1);
+
+    wiretap_begin(&tap, network);
+    network_until(network, one->validated_new[2] == 2);
+    wiretap_disconnect(tap.entries);
+    network_until(network, one->disconnected[2] == 1);
+    cr_assert_eq(one->node_down[2], 0);
+    network_until(network, one->connected[2] == 2);
     wiretap_destroy(&tap, network);
 }
 

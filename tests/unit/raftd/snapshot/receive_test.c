@@ -26,7 +26,8 @@ static struct raft_snapshot *incoming_snapshot(raft_index index)
 }
 
 /* Simulates a leader of the given term that offers to send its snapshot at `index`. */
-static peers_transfer offer(node_id from, raft_term term, raft_index index)
+static peers_transfer offer_sized(node_id from, raft_term term, raft_index index,
+                                  uint64_t size_bytes)
 {
     struct raft_snapshot *snapshot = incoming_snapshot(index);
     const struct raft_message message = {
@@ -34,10 +35,15 @@ static peers_transfer offer(node_id from, raft_term term, raft_index index)
     peers_transfer transfer = ++world.transfer_count;
 
     world.transfers[transfer].peer = from;
-    cr_assert_eq(snapshot_exchange_offered(world.exchange, transfer, &message, FILE_BYTES), MS_OK);
+    cr_assert_eq(snapshot_exchange_offered(world.exchange, transfer, &message, size_bytes), MS_OK);
     raft_snapshot_release(snapshot);
     world_pump(&world);
     return transfer;
+}
+
+static peers_transfer offer(node_id from, raft_term term, raft_index index)
+{
+    return offer_sized(from, term, index, FILE_BYTES);
 }
 
 static int progress(uint64_t number, uint64_t offset, bool complete)
@@ -177,9 +183,9 @@ static peers_transfer begin(void)
 Test(snapshot_receive, out_of_window_data_is_protocol_error)
 {
     peers_transfer transfer;
-    uint64_t offset = 0;
     uint64_t number;
-    const size_t len = MS_SNAP_CHUNK_BYTES;
+    struct peers_snapshot_frame chunk = {
+        .type = PEER_FRAME_DATA, .data = world.file, .len_bytes = MS_SNAP_CHUNK_BYTES};
 
     world_init(&world);
     transfer = begin();
@@ -189,11 +195,15 @@ Test(snapshot_receive, out_of_window_data_is_protocol_error)
     cr_assert_eq(end(transfer), MS_EPROTO, "END before any data");
     (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
 
-    transfer = begin();
-    for (; offset + len <= SNAPSHOT_WINDOW_BYTES; offset += len) {
-        cr_assert_eq(send_data(transfer, offset, len), MS_OK);
+    transfer = offer_sized(2, 3, 50, 2 * SNAPSHOT_WINDOW_BYTES_MAX);
+    number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
+    cr_assert_eq(progress(number, 0, false), MS_OK);
+    /* The chunks stay queued, because nothing is passed on to storaged. */
+    for (; chunk.offset < SNAPSHOT_WINDOW_BYTES_MAX; chunk.offset += chunk.len_bytes) {
+        cr_assert_eq(snapshot_exchange_frame(world.exchange, transfer, &chunk), MS_OK);
     }
-    cr_assert_eq(send_data(transfer, offset, 1), MS_EPROTO, "the window is full");
+    chunk.len_bytes = 1;
+    cr_assert_eq(world_from_peer(&world, transfer, &chunk), MS_EPROTO, "the window is full");
     world.sent_count = 0;
 
     transfer = offer(2, 3, 50);

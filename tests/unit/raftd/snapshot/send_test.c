@@ -232,6 +232,26 @@ Test(snapshot_send, data_in_flight_is_limited_by_window)
     world_fini(&world);
 }
 
+Test(snapshot_send, window_grows_with_the_window_of_the_connection)
+{
+    const struct peers_snapshot_frame consumed = {
+        .type = PEER_FRAME_CONSUMED, .offset = 1, .window_bytes = SNAPSHOT_WINDOW_BYTES};
+    struct raft_snapshot *snapshot;
+    peers_transfer transfer;
+
+    world_init(&world);
+    snapshot = open_snapshot(&world, 20);
+    transfer = send_to(&world, 2, snapshot);
+    accept_from(&world, transfer, 0);
+    serve_reads(&world);
+    cr_assert_eq(snapshot_exchange_frame(world.exchange, transfer, &consumed), MS_OK);
+    world_pump(&world);
+    serve_reads(&world);
+    cr_assert_eq(world.transfers[transfer].written, FILE_BYTES);
+    raft_snapshot_release(snapshot);
+    world_fini(&world);
+}
+
 Test(snapshot_send, transfers_share_the_rate_limit)
 {
     const uint64_t rate = UINT64_C(4) << 20;

@@ -1,0 +1,76 @@
+/*
+ * Adapts Raft to the network: limits the entries in flight to each member, and treats a member as
+ * alive while a long transfer from it makes progress.
+ */
+#include "raftd/node_private.h"
+
+void raftd_node_limit_in_flight(struct raftd_node *node, node_id peer)
+{
+    const struct peers_network *network = &node->options.network;
+
+    raft_limit_inflight(node->raft, peer, network->in_flight_limit(network->peers, peer));
+}
+
+/*
+ * Handles bytes from a peer that are not a complete Raft message yet. Heartbeats have their own
+ * connection, but a congested link can still delay or drop them.
+ *
+ * A follower counts the bytes only while the sender reports that it is the leader. Otherwise a
+ * transfer that outlasts its sender's leadership would delay the next election.
+ */
+static void record_contact(struct raftd_node *node, node_id peer)
+{
+    health_record_contact(&node->health, peer, node->now);
+    if (node->basic.state == RAFT_STATE_LEADER ||
+        (peer == node->basic.lead && member_reports_is_leader(&node->reports, peer) &&
+         health_excuse_silence(&node->health))) {
+        /* If the core is out of memory, the next tick tries again. */
+        (void)raft_report_contact(node->raft, peer);
+    }
+}
+
+/*
+ * Tells the apids whether forwarded proposals may just be waiting for bandwidth. Resending them
+ * would then add to the backlog. A backlog counts if it is seen on two ticks in a row, and then for
+ * an election timeout, which covers the round trip through the leader.
+ */
+static void publish_saturation(struct raftd_node *node, bool has_backlog)
+{
+    if (has_backlog && node->had_leader_backlog) {
+        node->saturated_ticks = node->election_ticks;
+    } else if (node->saturated_ticks > 0) {
+        node->saturated_ticks--;
+    }
+    node->had_leader_backlog = has_backlog;
+    ms_metrics_set(node->options.metrics, MS_METRIC_PEER_LEADER_LINK_SATURATED,
+                   node->saturated_ticks > 0);
+}
+
+void raftd_node_observe_transfers(struct raftd_node *node)
+{
+    const struct peers_network *network = &node->options.network;
+    const struct ms_conf_state *conf = &node->admission.conf;
+    bool has_leader_backlog = false;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct ms_conf_member *member = &conf->members[i];
+        struct peers_transit transit;
+
+        if (member->id == node->config.id) {
+            continue;
+        }
+        transit = network->poll_transit(network->peers, member->id);
+        raftd_node_limit_in_flight(node, member->id);
+        if (transit.is_receiving) {
+            record_contact(node, member->id);
+        }
+        if (member->id == node->basic.lead) {
+            has_leader_backlog = transit.has_outgoing_backlog || transit.has_incoming_backlog;
+        }
+        if (node->basic.state == RAFT_STATE_LEADER && transit.has_outgoing_backlog &&
+            (member->flags & MS_CONF_LEARNER) == 0) {
+            health_excuse_commit_delay(&node->health);
+        }
+    }
+    publish_saturation(node, has_leader_backlog);
+}

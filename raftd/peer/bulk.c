@@ -1,0 +1,156 @@
+/*
+ * Bulk traffic: the connection for log entries, and the receipts on that connection and on snapshot
+ * connections.
+ *
+ * A message normally goes straight into the connection's send queue. If it is for another zone, or
+ * if the handshake is still in progress, it waits in the `deferred` queue instead. That queue is
+ * cut into parts as the socket takes data, so the work of compression is spread over time. The
+ * receiver joins the parts, and parses the result as a sequence of MESSAGE frames.
+ */
+#include <sys/param.h>
+
+#include "common/le.h"
+#include "raftd/peer/private.h"
+
+/* The next part is prepared when fewer than this many bytes are ready to be written. */
+#define REFILL_BYTES (64u * 1024u)
+
+/* Fewer bytes than this between two polls can be pings, which say nothing about Raft. */
+#define TRANSFER_BYTES_MIN 512u
+
+/* Limit on the unacknowledged entries of a peer. It keeps the send queue from filling up. */
+#define IN_FLIGHT_BYTES_MAX (PEERS_QUEUE_BYTES_MAX / 4 * 3)
+
+bool peer_bulk_has_receipts(const struct peer_connection *connection)
+{
+    return connection->protocol_version >= PEER_HANDSHAKE_VERSION_BULK &&
+           connection->channel != PEER_CHANNEL_MESSAGES;
+}
+
+/* ---- sending ---- */
+
+size_t peer_bulk_unsent_bytes(const struct peer_connection *connection)
+{
+    return peer_stream_unsent_bytes(&connection->stream) + connection->deferred.bytes;
+}
+
+struct peer_queue *peer_bulk_queue(struct peer_connection *connection)
+{
+    const bool is_deferred = connection->is_compressed || connection->deferred.bytes > 0 ||
+                             connection->state != PEER_CONNECTION_ADMITTED;
+
+    return is_deferred ? &connection->deferred : &connection->stream.queue;
+}
+
+int peer_bulk_refill(struct peer_connection *connection)
+{
+    struct peers *peers = connection->peers;
+    size_t compressed_bytes = 0;
+    size_t len_bytes;
+
+    if (connection->deferred.bytes == 0 || connection->admitted_ms == 0 ||
+        peer_stream_unsent_bytes(&connection->stream) >= REFILL_BYTES) {
+        return MS_OK;
+    }
+    len_bytes = peer_queue_take(&connection->deferred, peers->part, sizeof(peers->part));
+    if (connection->is_compressed) {
+        compressed_bytes =
+            peer_compress(&peers->compressor, &connection->compression, peers->part, len_bytes);
+        peers->stats.compression_input_bytes += len_bytes;
+        peers->stats.compression_output_bytes +=
+            compressed_bytes != 0 ? compressed_bytes : len_bytes;
+    }
+    return compressed_bytes != 0
+               ? peer_frame_put(&connection->stream.queue, PEER_FRAME_PART_ZSTD,
+                                peers->compressor.compressed, compressed_bytes, NULL, 0)
+               : peer_frame_put(&connection->stream.queue, PEER_FRAME_PART, peers->part, len_bytes,
+                                NULL, 0);
+}
+
+uint64_t peers_in_flight_limit(const struct peers *peers, node_id peer)
+{
+    const struct peer_member *member = peer_members_find(peers, peer);
+    uint64_t window_bytes = PEER_FLOW_WINDOW_INITIAL;
+
+    if (peer_members_is_up(member) && member->entries == NULL) {
+        return IN_FLIGHT_BYTES_MAX;
+    }
+    if (peer_members_is_up(member) && member->entries->stream.has_flow_control) {
+        const struct peer_connection *entries = member->entries;
+
+        window_bytes = entries->stream.flow.window_bytes;
+        if (entries->is_compressed) {
+            window_bytes = peer_compress_input_for(&entries->compression, window_bytes);
+        }
+    }
+    /* One window is in the network. The other covers the time that the peer needs for its fsync. */
+    return MIN(2 * window_bytes, IN_FLIGHT_BYTES_MAX);
+}
+
+/* ---- receiving ---- */
+
+void peer_bulk_on_read(struct peer_connection *connection)
+{
+    const uint64_t offset = connection->stream.bytes_received;
+    uint8_t payload[PEERS_RECEIPT_BYTES];
+
+    if (!connection->dialed && connection->state == PEER_CONNECTION_ADMITTED &&
+        peer_bulk_has_receipts(connection) &&
+        peer_flow_is_receipt_due(connection->receipt_offset, offset)) {
+        connection->receipt_offset = offset;
+        ms_le_put_u64(payload, offset);
+        peer_connection_put(connection, PEER_FRAME_RECEIPT, payload, sizeof(payload));
+    }
+}
+
+int peer_bulk_on_part(struct peer_connection *connection, const struct peer_frame *frame)
+{
+    struct peer_compressor *compressor = &connection->peers->compressor;
+    size_t len_bytes = 0;
+    int rc;
+
+    if (frame->type == PEER_FRAME_PART) {
+        return peer_frame_feed(&connection->parts, frame->payload, frame->len_bytes);
+    }
+    rc = peer_decompress(compressor, frame->payload, frame->len_bytes, &len_bytes);
+    return rc == MS_OK ? peer_frame_feed(&connection->parts, compressor->decompressed, len_bytes)
+                       : rc;
+}
+
+/* ---- progress ---- */
+
+static void poll_incoming(struct peer_connection *connection, struct peers_transit *transit)
+{
+    const uint64_t new_bytes = connection->stream.bytes_received - connection->polled_offset;
+    const bool is_incomplete =
+        connection->stream.reader.buffer != NULL || connection->parts.buffer != NULL;
+
+    connection->polled_offset = connection->stream.bytes_received;
+    /* An older release sends entries on the message connection. */
+    if (new_bytes >= TRANSFER_BYTES_MIN &&
+        (connection->channel != PEER_CHANNEL_MESSAGES || is_incomplete)) {
+        transit->is_receiving = true;
+    }
+    transit->has_incoming_backlog |= is_incomplete;
+}
+
+struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
+{
+    struct peers_transit transit = {0};
+    bool hears_messages = false;
+
+    MS_QUEUE_FOR_EACH(at, &peers->connections, struct peer_connection, node) {
+        if (at->peer != peer || at->state != PEER_CONNECTION_ADMITTED) {
+            continue;
+        }
+        if (at->dialed) {
+            transit.has_outgoing_backlog |= peer_bulk_unsent_bytes(at) > 0;
+        } else {
+            hears_messages |= at->channel == PEER_CHANNEL_MESSAGES;
+            poll_incoming(at, &transit);
+        }
+    }
+    /* Without its message connection, the peer could not announce that it has stepped down. */
+    transit.is_receiving &= hears_messages;
+    return transit;
+}
