@@ -73,7 +73,8 @@ def conditions(args):
     probe = subprocess.check_output([os.path.join(args.build, "tests/bench/disk_probe"), args.build, "300"])
     return {"machine": machine(), "sync_us": json.loads(probe)["p50_us"], "metastore_version": version.strip(),
             "etcd_version": etcd_version(), "date": datetime.date.today().isoformat(),
-            "command": shlex.join(sys.argv), "rounds": args.rounds, "seconds": args.seconds, "keys": args.keys}
+            "command": shlex.join(sys.argv), "rounds": args.rounds, "seconds": args.seconds, "keys": args.keys,
+            "sample_pages": args.sample_pages}
 
 
 def save(args, name, part):
@@ -105,12 +106,16 @@ def parse_arguments():
     parser.add_argument("--keys", type=int, default=single.MILLION,
                         help="number of keys for the parts list, million, growth and catchup; "
                              "the part maintenance uses a tenth of it")
+    parser.add_argument("--sample-pages", type=int, default=1, metavar="N",
+                        help="estimate etcd's time for the list from one page in N")
     parser.add_argument("--watches", type=int, default=single.MILLION,
                         help="number of idle watches for the part watch")
     args = parser.parse_args()
     args.parts = names if args.parts == "all" else args.parts.split(",")
     if not set(args.parts) <= set(names) or min(args.rounds, args.seconds, args.keys, args.watches) < 1:
         parser.error("unknown part, or a number that is not positive")
+    if not 1 <= args.sample_pages <= max(1, args.keys // 5000):
+        parser.error("--sample-pages must be positive, and must leave at least 10 pages of 500 keys")
     if os.environ.get("ETCD") and not ETCD:
         parser.error(f"ETCD is {os.environ['ETCD']}, which is not an executable file")
     return args

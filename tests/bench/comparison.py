@@ -49,14 +49,14 @@ def paced(title):
                             "client_cpu_us": None})
 
 
-# In a title, {keys} is the value of --keys.
+# In a title, {keys} is the value of --keys, and {sampled} is a note about --sample-pages.
 WORKLOADS = {
     "put": busy("Put, 64 in flight", 4, 5),
     "put3": busy("Put, 64 in flight, three nodes", 4, 5),
     "kubernetes": busy("Kubernetes' write, 64 in flight", 3, 4),
     "range": busy("Range of one key, 640 in flight", (6, 4), (10, 6)),
     "put1": alone("Put, one client", 2),
-    "list": listing("List of {keys:,} keys, pages of 500", 20),
+    "list": listing("List of {keys:,} keys, pages of 500{sampled}", 20),
     "watchers": busy("Events for 1,000 watchers of one key", 5),
     "maintenance": paced("Put during maintenance, half of each server's maximum"),
     "maintenance-equal": paced("Put during maintenance, the same load for all"),
@@ -183,6 +183,13 @@ def empty(results, directory, args):
                 record(results, "empty", server, {"memory_mb": server.pss_mb()})
 
 
+def list_keys(server, args, data, page, sample):
+    """Reads one page in `sample`, and scales the time to the whole list."""
+    fill(server, args, 1, LIST_VALUE_BYTES)  # a new revision, for which nothing is cached
+    result = measure(server, args, "list", page=page, skip=(sample - 1) * page, **data)
+    return {**result, "seconds": data["keys"] / result["per_second"]}
+
+
 def many_keys(results, directory, args):
     """Loads the keys once, and runs all workloads that need them."""
     data = {"keys": args.keys, "value_bytes": LIST_VALUE_BYTES}
@@ -192,8 +199,8 @@ def many_keys(results, directory, args):
         for name, page in (("list-large-pages", 10000), ("list", 500)):
             for server in interleaved(servers, args.rounds):
                 if (results.median(f"{name}: seconds", server.name) or 0) < SLOW_LIST_S:
-                    fill(server, args, 1, LIST_VALUE_BYTES)  # a new revision, for which nothing is cached
-                    record(results, name, server, measure(server, args, "list", page=page, **data))
+                    sample = args.sample_pages if name == "list" and isinstance(server, Etcd) else 1
+                    record(results, name, server, list_keys(server, args, data, page, sample))
         for server in interleaved(servers, args.rounds):
             record(results, "uncached", server, measure(server, args, **load("range", 8, 64), serializable=1,
                                                         seconds=(args.seconds + 1) // 2, **data))

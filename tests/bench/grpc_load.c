@@ -254,6 +254,7 @@ static uint64_t run_paced(void)
 /* ---- lists ----------------------------------------------------------------------------------- */
 
 static uint64_t listed;
+static uint64_t next_key;
 static int64_t list_revision;
 static int64_t *mod_revisions; /* For each key. */
 
@@ -261,16 +262,17 @@ static void on_page(struct grpc_call *call, const void *message)
 {
     const struct v3_range_response *page = message;
 
-    grpc_require(page->count == (int64_t)(options.keys - listed) && page->kvs.count > 0,
+    grpc_require(page->count == (int64_t)(options.keys - next_key) && page->kvs.count > 0,
                  "verifying the count of a page");
     for (size_t i = 0; i < page->kvs.count; i++) {
         const struct v3_key_value *kv = &page->kvs.items[i];
 
-        grpc_require(number_of(kv->key) == listed && kv->value.len_bytes == options.value_bytes,
+        grpc_require(number_of(kv->key) == next_key && kv->value.len_bytes == options.value_bytes,
                      "verifying a listed key");
-        mod_revisions[listed++] = kv->mod_revision;
+        mod_revisions[next_key++] = kv->mod_revision;
     }
-    grpc_require(page->more == (listed < options.keys), "verifying the end of a list");
+    grpc_require(page->more == (next_key < options.keys), "verifying the end of a list");
+    listed += page->kvs.count;
     list_revision = list_revision != 0 ? list_revision : page->header->revision;
     record_latency(ms_clock_elapsed_ns(call->began, ms_clock_now()));
     on_counted(call, message);
@@ -285,12 +287,15 @@ static void list_keys(uint64_t page_keys)
 
     mod_revisions = calloc(options.keys, sizeof(*mod_revisions));
     grpc_require(mod_revisions != NULL, "an allocation");
-    while (listed < options.keys) {
+    /* Starting in the middle of the first gap makes the pages a fair sample of the whole list. */
+    for (next_key = options.skip / 2; next_key < options.keys; next_key += options.skip) {
+        if (next_key > 0) {
+            request.key = make_key(after, next_key - 1);
+            request.key.len_bytes++;
+        }
+        request.revision = list_revision;
         send_call(0, V3_CALL_RANGE, &request, on_page);
         wait_for_responses();
-        request.key = make_key(after, listed - 1);
-        request.key.len_bytes++;
-        request.revision = list_revision;
     }
     sent = completed = 0;
 }

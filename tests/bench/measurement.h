@@ -23,6 +23,7 @@ static struct {
     uint64_t value_bytes;
     uint64_t serializable;
     uint64_t page;
+    uint64_t skip; /* Keys that a list skips between two pages. */
     uint64_t watches;
     uint64_t leases;
     uint64_t first;
@@ -47,6 +48,7 @@ static inline void set_option(const char *argument)
                  {"value_bytes=", &options.value_bytes},
                  {"serializable=", &options.serializable},
                  {"page=", &options.page},
+                 {"skip=", &options.skip},
                  {"watches=", &options.watches},
                  {"leases=", &options.leases},
                  {"first=", &options.first},

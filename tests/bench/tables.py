@@ -98,7 +98,8 @@ def rows_of(parts):
         for part in parts:
             results = Results()
             results.samples = part["samples"]
-            rows += [Row(name, figure, workload.title.format(keys=part["keys"]), results)
+            sampled = f" (etcd: estimated from one page in {part['sample_pages']})" if part.get("sample_pages", 1) > 1 else ""
+            rows += [Row(name, figure, workload.title.format(keys=part["keys"], sampled=sampled), results)
                      for figure in workload.figures if f"{name}: {figure}" in results.samples]
     return rows
 
