@@ -110,8 +110,8 @@ void reads_start(const struct call *call)
 {
     const struct api_request *request = &call->request;
     /*
-     * Most reads complete immediately, so try the read first with its state on the stack. The
-     * struct is not zeroed, to save time.
+     * Most reads of one key complete immediately, so try such a read first with its state on the
+     * stack. The struct is not zeroed, to save time.
      */
     struct read_call immediate;
     struct ms_key_range range = {.key = request->key, .key_bytes = request->key_bytes};
@@ -122,7 +122,7 @@ void reads_start(const struct call *call)
     }
     immediate.call = *call;
     prepare_read(&immediate, &range);
-    if (store_read_now(call->rest->store, &immediate.read_request)) {
+    if (request->kind != API_LIST && store_read_now(call->rest->store, &immediate.read_request)) {
         return;
     }
     deferred = call_attach(call, sizeof(*deferred), on_client_gone);

@@ -1,7 +1,5 @@
 #include "apid/store/view.h"
 
-#include <string.h>
-
 #include "apid/store/private.h"
 #include "common/kv/kv_reader.h"
 #include "common/kv/read_txn.h"
@@ -45,7 +43,7 @@ void view_close(struct view *view)
      * Clear the cache of key counts, because the store might be repaired before it is opened again.
      * After a repair, a range can hold a different number of keys at the same revision.
      */
-    memset(&view->scheduler.counts, 0, sizeof(view->scheduler.counts));
+    ms_read_scheduler_clear(&view->scheduler);
 }
 
 bool view_is_open(const struct view *view)

@@ -4,6 +4,7 @@
  */
 #include "common/kv/count_cache.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include <sodium.h>
@@ -19,70 +20,124 @@
  */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 
-struct ms_range_id ms_range_id_of(const struct ms_key_range *range)
-{
-    const uint64_t key_bytes = range->key_bytes;
-    crypto_generichash_state state;
-    struct ms_range_id id;
+#define HASH_BYTES sizeof(((struct ms_range_count *)NULL)->end_hash)
 
-    /* The crypto_generichash functions fail only if the hash length is invalid. */
-    (void)crypto_generichash_init(&state, NULL, 0, sizeof(id.hash));
-    (void)crypto_generichash_update(&state, (const uint8_t *)&key_bytes, sizeof(key_bytes));
-    (void)crypto_generichash_update(&state, range->key, range->key_bytes);
-    (void)crypto_generichash_update(&state, range->end, range->end_bytes);
-    (void)crypto_generichash_final(&state, id.hash, sizeof(id.hash));
-    return id;
+static void hash_end(const struct ms_key_range *range, uint8_t hash[HASH_BYTES])
+{
+    /* This function fails only if the hash length is invalid. */
+    (void)crypto_generichash(hash, HASH_BYTES, range->end, range->end_bytes, NULL, 0);
 }
 
-static bool has_id(const struct ms_range_count *entry, const struct ms_range_id *id)
+static int compare_starts(const struct ms_range_count *a, const struct ms_range_count *b)
 {
-    return entry->keys > 0 && memcmp(entry->id.hash, id->hash, sizeof(id->hash)) == 0;
+    return ms_key_compare(a->key, a->key_bytes, b->key, b->key_bytes);
 }
 
-bool ms_count_cache_find(const struct ms_count_cache *cache, const struct ms_range_id *id,
-                         uint64_t revision, struct ms_range_count *out)
+/*
+ * Returns true if `entry` starts at or before the second possible key of `range`. That key counts
+ * because a client may start a page at the last key that it has already received.
+ */
+static bool starts_before(const struct ms_range_count *entry, const struct ms_key_range *range)
 {
-    const struct ms_range_count *newest = NULL;
+    const size_t key_bytes = entry->key_bytes - (entry->key[entry->key_bytes - 1] == 0);
 
+    return ms_key_compare(entry->key, key_bytes, range->key, range->key_bytes) <= 0;
+}
+
+/* The cached counts that start nearest to a range, on each side. Either may be NULL. */
+struct neighbors {
+    const struct ms_range_count *before;
+    const struct ms_range_count *after;
+};
+
+static struct neighbors find_neighbors(const struct ms_count_cache *cache,
+                                       const struct ms_key_range *range, uint64_t min_revision,
+                                       uint64_t max_revision)
+{
+    struct neighbors found = {0};
+    uint8_t hash[HASH_BYTES];
+
+    hash_end(range, hash);
     for (size_t i = 0; i < cache->used; i++) {
         const struct ms_range_count *entry = &cache->entries[i];
 
-        if (has_id(entry, id) && entry->revision <= revision &&
-            (newest == NULL || entry->revision > newest->revision)) {
-            newest = entry;
+        if (entry->key == NULL || entry->revision < min_revision ||
+            entry->revision > max_revision || memcmp(entry->end_hash, hash, HASH_BYTES) != 0) {
+            continue;
+        }
+        if (starts_before(entry, range)) {
+            const int order = found.before == NULL ? 1 : compare_starts(entry, found.before);
+
+            if (order > 0 || (order == 0 && entry->revision > found.before->revision)) {
+                found.before = entry;
+            }
+        } else if (found.after == NULL || compare_starts(entry, found.after) < 0) {
+            found.after = entry;
         }
     }
-    if (newest != NULL) {
-        *out = *newest;
-    }
-    return newest != NULL;
+    return found;
 }
 
-void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_range_count *count)
+const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
+                                                    const struct ms_key_range *range,
+                                                    uint64_t revision)
 {
-    size_t at = 0;
+    const struct neighbors found = find_neighbors(cache, range, revision, revision);
 
-    while (at < cache->used && cache->entries[at].keys > 0) {
-        at++;
-    }
-    if (at == MS_COUNT_CACHE_ENTRIES) {
-        at = cache->next_victim;
-        cache->next_victim = (at + 1) % MS_COUNT_CACHE_ENTRIES;
-    } else if (at == cache->used) {
-        cache->used++;
-    }
-    cache->entries[at] = *count;
+    return found.before != NULL ? found.before : found.after;
 }
 
-void ms_count_cache_remove(struct ms_count_cache *cache, const struct ms_range_count *count)
+const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
+                                                       const struct ms_key_range *range,
+                                                       uint64_t revision)
+{
+    return find_neighbors(cache, range, 0, revision).before;
+}
+
+static void drop(struct ms_range_count *entry)
+{
+    free(entry->key);
+    *entry = (struct ms_range_count){0};
+}
+
+void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_key_range *range,
+                        uint64_t revision, uint64_t keys)
+{
+    struct ms_range_count *entry = cache->entries;
+    uint8_t *key = malloc(range->key_bytes);
+
+    if (key == NULL) {
+        return;
+    }
+    /* An unused entry has the serial number 0, so it counts as the oldest. */
+    for (size_t i = 1; i < cache->used; i++) {
+        entry = cache->entries[i].serial < entry->serial ? &cache->entries[i] : entry;
+    }
+    if (cache->used == 0 || (entry->key != NULL && cache->used < MS_COUNT_CACHE_ENTRIES)) {
+        entry = &cache->entries[cache->used++];
+    }
+    drop(entry);
+    *entry = (struct ms_range_count){.key = memcpy(key, range->key, range->key_bytes),
+                                     .key_bytes = range->key_bytes,
+                                     .revision = revision,
+                                     .keys = keys,
+                                     .serial = ++cache->last_serial};
+    hash_end(range, entry->end_hash);
+}
+
+void ms_count_cache_remove(struct ms_count_cache *cache, uint64_t serial)
 {
     for (size_t i = 0; i < cache->used; i++) {
-        struct ms_range_count *entry = &cache->entries[i];
-
-        if (has_id(entry, &count->id) && entry->revision == count->revision) {
-            entry->keys = 0;
-            return;
+        if (cache->entries[i].serial == serial) {
+            drop(&cache->entries[i]);
         }
+    }
+}
+
+void ms_count_cache_clear(struct ms_count_cache *cache)
+{
+    while (cache->used > 0) {
+        drop(&cache->entries[--cache->used]);
     }
 }
 

@@ -6,7 +6,8 @@
  *
  * A cache entry records how many keys a range held at one specific revision, so later writes never
  * make the entry invalid. A read at a later revision adjusts the cached count for the keys created
- * and deleted since then.
+ * and deleted since then. A read that starts at another key adjusts it for the keys in between
+ * (common/kv/key_counter.h).
  */
 #ifndef METASTORE_COMMON_KV_COUNT_CACHE_H
 #define METASTORE_COMMON_KV_COUNT_CACHE_H
@@ -18,44 +19,54 @@
  * Number of concurrent paginated reads that the cache can track. When the cache is full, a new
  * entry replaces the oldest entry.
  */
-#define MS_COUNT_CACHE_ENTRIES 256
+#define MS_COUNT_CACHE_ENTRIES 512
 
-/*
- * Identifies a key range. The range's start and end keys may be long, so only a cryptographic hash
- * of them is stored.
- */
-struct ms_range_id {
-    uint8_t hash[16];
-};
-
+/* The number of keys from `key` to the end of a range. */
 struct ms_range_count {
-    struct ms_range_id id;
+    uint8_t *key; /* owned by the cache; NULL marks an unused entry */
+    size_t key_bytes;
+    uint8_t end_hash[16]; /* cryptographic hash of the end of the range, which may be long */
     uint64_t revision;
-    uint64_t keys; /* number of keys in the range at `revision`; 0 marks an unused cache entry */
+    uint64_t keys;
+    uint64_t serial; /* position in the order in which the entries were added, starting at 1 */
 };
 
 /* A zeroed struct is an empty cache. */
 struct ms_count_cache {
     struct ms_range_count entries[MS_COUNT_CACHE_ENTRIES];
-    size_t used;        /* entries at this array index and above have never been used */
-    size_t next_victim; /* array index of the entry to replace when all entries are in use */
+    size_t used; /* entries at this array index and above have never been used */
+    uint64_t last_serial;
 };
 
-/* Returns the hash that identifies a key range in the cache. */
-struct ms_range_id ms_range_id_of(const struct ms_key_range *range);
+/* Frees all entries, and leaves the cache empty. */
+void ms_count_cache_clear(struct ms_count_cache *cache);
 
 /*
- * Finds the newest cached key count of a range at or before `revision`, and copies it to *out.
- * Returns false if there is none.
+ * Returns the count at exactly `revision` that has the same end as `range` and starts nearest to
+ * it. Prefers a count that starts at or before the range. Returns NULL if there is none. The result
+ * is valid until the cache changes.
  */
-bool ms_count_cache_find(const struct ms_count_cache *cache, const struct ms_range_id *id,
-                         uint64_t revision, struct ms_range_count *out);
+const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
+                                                    const struct ms_key_range *range,
+                                                    uint64_t revision);
 
-/* Adds the key count of a range to the cache. */
-void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_range_count *count);
+/*
+ * Like ms_count_cache_find_at(), but also accepts an earlier revision. Returns only a count that
+ * starts at or before the second possible key of the range.
+ */
+const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
+                                                       const struct ms_key_range *range,
+                                                       uint64_t revision);
 
-/* Removes one entry that equals *count, if the cache still has one. */
-void ms_count_cache_remove(struct ms_count_cache *cache, const struct ms_range_count *count);
+/*
+ * Records that `range` held `keys` keys at `revision`. The start of the range must have between 1
+ * and MS_RANGE_END_BYTES_MAX bytes. Does nothing if memory runs out.
+ */
+void ms_count_cache_add(struct ms_count_cache *cache, const struct ms_key_range *range,
+                        uint64_t revision, uint64_t keys);
+
+/* Removes the entry with this serial number, if the cache still has it. */
+void ms_count_cache_remove(struct ms_count_cache *cache, uint64_t serial);
 
 /*
  * Computes the number of keys in `range` at `revision`. Starts from `earlier`, the count at an

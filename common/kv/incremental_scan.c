@@ -1,8 +1,12 @@
 #include "common/kv/incremental_scan.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/err.h"
+
+/* A value that is not read counts as at most this many bytes, for the lookup of its metadata. */
+#define SKIPPED_VALUE_BYTES_MAX 512
 
 static bool budget_exhausted(const struct ms_incremental_scan *scan)
 {
@@ -26,6 +30,7 @@ static int scan_meta(void *ctx, struct ms_store_meta *out)
 
     *out = scan->meta;
     out->revision = scan->revision;
+    out->keys = scan->keys;
     return MS_OK;
 }
 
@@ -45,6 +50,7 @@ static int scan_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t re
 
 struct walk_state {
     struct ms_incremental_scan *scan;
+    const struct ms_scan *range;
     ms_kv_visit *visit;
     void *ctx;
 };
@@ -53,9 +59,13 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
 {
     const struct walk_state *walk_state = ctx;
     struct ms_incremental_scan *scan = walk_state->scan;
+    const struct ms_scan *range = walk_state->range;
 
-    scan->cost_bytes += MS_KEY_COST_BYTES + kv->key_bytes + kv->value_bytes;
-    if (kv->mod_revision != 0 && !walk_state->visit(walk_state->ctx, kv)) {
+    scan->cost_bytes +=
+        MS_KEY_COST_BYTES + kv->key_bytes +
+        (range->without_values ? MIN(kv->value_bytes, SKIPPED_VALUE_BYTES_MAX) : kv->value_bytes);
+    if ((kv->mod_revision != 0 || range->include_deleted) &&
+        !walk_state->visit(walk_state->ctx, kv)) {
         return false;
     }
     if (budget_exhausted(scan)) {
@@ -69,7 +79,7 @@ static bool on_key(void *ctx, const struct ms_kv *kv)
 static int scan_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx)
 {
     struct ms_incremental_scan *scan = ctx;
-    struct walk_state walk_state = {.scan = scan, .visit = visit, .ctx = visit_ctx};
+    struct walk_state walk_state = {.scan = scan, .range = range, .visit = visit, .ctx = visit_ctx};
     struct ms_scan rest = *range;
     int rc;
 
@@ -142,6 +152,7 @@ int ms_incremental_scan_begin(struct ms_incremental_scan *scan, const struct ms_
     }
     if (scan->revision == 0) {
         scan->revision = scan->meta.revision;
+        scan->keys = scan->meta.keys;
     } else if (scan->revision < scan->meta.compact_revision ||
                scan->revision > scan->meta.revision) {
         return MS_ECOMPACTED;

@@ -28,6 +28,7 @@ struct ms_incremental_scan {
      */
     size_t cost_bytes;
     uint64_t revision; /* revision at which all steps of the scan read; 0 before the first step */
+    uint64_t keys;     /* number of live keys at `revision` */
     /*
      * Length of `last`, or 0 if walk() is not paused. `last` is the key at which walk() paused when
      * it reached the byte limit.

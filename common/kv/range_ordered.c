@@ -5,64 +5,75 @@
 
 #include "common/kv/range_private.h"
 
-/*
- * Number of keys at the start of a page that are looked up in the cache of key counts. The previous
- * page cached its count under the first key that it did not return. Normally, the new page starts
- * with that key. But a client may start the new page at the last key that it has already received,
- * and the cached key then comes second.
+/* Ends the scan that collects the keys to return. Returns false, as a visitor must to end a scan.
  */
-#define CACHED_START_KEYS 2
-
-static uint64_t read_revision(const struct query *query)
+static bool stop_at(struct ordered *ordered, const struct ms_kv *kv)
 {
-    return query->op->get.revision != 0 ? query->op->get.revision : query->summary.revision;
+    memcpy(ordered->last, kv->key, kv->key_bytes);
+    ordered->last_bytes = kv->key_bytes;
+    return false;
 }
 
-/* Returns the part of the requested range from `key` onward. */
-static struct ms_key_range range_from(const struct query *query, const uint8_t *key,
-                                      size_t key_bytes)
+/* Returns a scan without values, over the keys that follow the key passed to stop_at(). */
+static struct ms_scan rest_of(const struct ordered *ordered, const struct ms_scan *bounds)
 {
-    struct ms_key_range range = query->op->range;
+    struct ms_scan rest = *bounds;
 
-    range.key = key;
-    range.key_bytes = key_bytes;
-    return range;
+    rest.from = ordered->last;
+    rest.from_bytes = ordered->last_bytes;
+    rest.after = true;
+    rest.keys_only = true;
+    return rest;
 }
 
-/*
- * Looks up the number of keys from kv to the end of the range in the cache of key counts. Call this
- * function before kv is added to the read's key count.
- */
-static void find_cached_count(struct ordered *ordered, const struct ms_kv *kv)
-{
-    const struct query *query = ordered->query;
-    const struct ms_key_range range = range_from(query, kv->key, kv->key_bytes);
-    const struct ms_range_id id = ms_range_id_of(&range);
+/* ---- counts ---- */
 
-    if (ms_count_cache_find(query->options.counts, &id, read_revision(query), &ordered->cached)) {
-        memcpy(ordered->start, kv->key, kv->key_bytes);
-        ordered->start_bytes = kv->key_bytes;
-        ordered->keys_before_start = query->summary.count;
-    }
+static bool on_counted_key(void *ctx, const struct ms_kv *kv)
+{
+    struct query *query = ctx;
+
+    (void)kv;
+    query->summary.count++;
+    return true;
 }
 
-/*
- * Adds a key to the range's count. If it is the first key beyond the request's limit, records it as
- * the start of the next page.
- */
-static void count_key(struct ordered *ordered, const struct ms_kv *kv)
+int ms_range_count(struct ordered *ordered, const struct ms_scan *bounds)
 {
     struct query *query = ordered->query;
 
-    if (query->options.counts != NULL && ordered->keys_before_next == 0 &&
-        limit_remaining(query) == 0) {
-        const struct ms_key_range range = range_from(query, kv->key, kv->key_bytes);
-
-        ordered->next = ms_range_id_of(&range);
-        ordered->keys_before_next = query->summary.count;
+    if (query->options.counts == NULL) {
+        return query->kv_reader->walk(query->kv_reader->ctx, bounds, on_counted_key, query);
     }
-    query->summary.count++;
+    if (ordered->counter == NULL) {
+        const struct ms_key_counter_options options = {.op = query->op,
+                                                       .cache = query->options.counts,
+                                                       .rest = *bounds,
+                                                       .counted = query->summary.count};
+
+        ordered->counter = ms_key_counter_create(&options);
+    }
+    return ordered->counter != NULL
+               ? ms_key_counter_run(ordered->counter, query->kv_reader, &query->summary.count)
+               : MS_ENOMEM;
 }
+
+/* Caches the number of keys from the start of the next page to the end of the range. */
+static void cache_next_count(const struct ordered *ordered)
+{
+    const struct query *query = ordered->query;
+    const uint64_t revision = query->op->get.revision;
+    struct ms_key_range next = query->op->range;
+
+    if (query->options.counts != NULL && query->summary.count > ordered->keys_before_next) {
+        next.key = ordered->next;
+        next.key_bytes = ordered->next_bytes;
+        ms_count_cache_add(query->options.counts, &next,
+                           revision != 0 ? revision : query->summary.revision,
+                           query->summary.count - ordered->keys_before_next);
+    }
+}
+
+/* ---- reads with a count ---- */
 
 static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
 {
@@ -70,101 +81,49 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
     struct query *query = ordered->query;
     const struct ms_range_filter *filter = &query->op->get.filter;
 
-    if (query->summary.count < CACHED_START_KEYS && query->options.counts != NULL &&
-        query->op->get.limit > 0 && ordered->cached.keys == 0) {
-        find_cached_count(ordered, kv);
-    }
-    count_key(ordered, kv);
+    query->summary.count++;
     if (!matches_filter(filter, kv)) {
         return true;
     }
     query->matched++;
+    if (limit_remaining(query) == 0) {
+        /*
+         * The state machine, which has no cache, counts the remaining keys in this scan. A second
+         * scan could exceed its limit on scans per operation; see MS_RANGE_SORT_BYTES.
+         */
+        return query->options.counts == NULL || stop_at(ordered, kv);
+    }
+    if (!emit_key(query, kv)) {
+        return false;
+    }
     if (limit_remaining(query) > 0) {
-        if (!emit_key(query, kv)) {
-            return false;
-        }
-        /*
-         * Continue if more keys may still be returned. If the request has a filter, continue even
-         * past the limit, to find out whether at least one more key matches.
-         */
-        if (limit_remaining(query) > 0 || ms_range_filter_is_set(filter)) {
-            return true;
-        }
-    } else if (query->options.counts == NULL) {
-        /*
-         * Keep scanning to count the remaining keys. Counting them in a second scan could exceed
-         * the state machine's limit on scans per operation; see MS_RANGE_SORT_BYTES.
-         */
         return true;
     }
-    memcpy(ordered->last, kv->key, kv->key_bytes);
-    ordered->last_bytes = kv->key_bytes;
-    return false;
+    /* Appending a zero byte gives the smallest key that sorts after this one. */
+    memcpy(ordered->next, kv->key, kv->key_bytes);
+    ordered->next[kv->key_bytes] = 0;
+    ordered->next_bytes = kv->key_bytes + 1;
+    ordered->keys_before_next = query->summary.count;
+    /* With a filter, continue to find out whether at least one more key matches. */
+    return ms_range_filter_is_set(filter) || stop_at(ordered, kv);
 }
 
-static bool on_remaining_key(void *ctx, const struct ms_kv *kv)
-{
-    struct ordered *ordered = ctx;
-
-    count_key(ordered, kv);
-    return ordered->total == 0;
-}
-
-/*
- * Computes ordered->total from the key count that was cached while reading an earlier page. That
- * count might belong to another revision. If it cannot be adjusted to the revision of this read,
- * ordered->total is left unchanged.
- */
-static int use_cached_count(struct ordered *ordered)
-{
-    const struct query *query = ordered->query;
-    const struct ms_key_range range = range_from(query, ordered->start, ordered->start_bytes);
-    uint64_t keys = 0;
-    int rc =
-        ms_range_count_at(query->kv_reader, &range, &ordered->cached, read_revision(query), &keys);
-
-    if (rc == MS_OK) {
-        ordered->total = ordered->keys_before_start + keys;
-    }
-    return rc == MS_ENOENT ? MS_OK : rc;
-}
-
-/*
- * Updates the cache of key counts after one page of a paginated read. Removes the cached count that
- * this page used. If another page follows, caches the number of keys from the start of that next
- * page to the end of the range.
- */
-static void update_count_cache(const struct ordered *ordered)
-{
-    const struct query *query = ordered->query;
-
-    if (ordered->cached.keys > 0) {
-        ms_count_cache_remove(query->options.counts, &ordered->cached);
-    }
-    if (ordered->keys_before_next > 0) {
-        const struct ms_range_count next = {.id = ordered->next,
-                                            .revision = read_revision(query),
-                                            .keys =
-                                                query->summary.count - ordered->keys_before_next};
-
-        ms_count_cache_add(query->options.counts, &next);
-    }
-}
-
-static int count_remaining(struct ordered *ordered, const struct ms_scan *bounds)
+int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds)
 {
     struct query *query = ordered->query;
-    struct ms_scan rest = *bounds;
-    int rc;
+    struct ms_scan rest;
+    int rc = MS_OK;
 
-    rest.from = ordered->last;
-    rest.from_bytes = ordered->last_bytes;
-    rest.after = true;
-    rest.keys_only = true;
-    rest.skipped_keys = &query->summary.count;
-    rc = query->kv_reader->walk(query->kv_reader->ctx, &rest, on_remaining_key, ordered);
-    if (rc == MS_OK && ordered->total > 0) {
-        query->summary.count = ordered->total;
+    if (ordered->last_bytes == 0) {
+        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_ordered_key, ordered);
+    }
+    if (rc != MS_OK || ordered->last_bytes == 0) {
+        return rc;
+    }
+    rest = rest_of(ordered, bounds);
+    rc = ms_range_count(ordered, &rest);
+    if (rc == MS_OK) {
+        cache_next_count(ordered);
     }
     if (!ms_range_filter_is_set(&query->op->get.filter)) {
         query->matched = query->summary.count;
@@ -172,22 +131,51 @@ static int count_remaining(struct ordered *ordered, const struct ms_scan *bounds
     return rc;
 }
 
-int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds)
+/* ---- paged reads, which do not count the remaining keys ---- */
+
+static bool on_page_key(void *ctx, const struct ms_kv *kv)
 {
-    const struct query *query = ordered->query;
+    struct ordered *ordered = ctx;
+    struct query *query = ordered->query;
+    const struct ms_op *op = query->op;
+
+    if (!matches_filter(&op->get.filter, kv)) {
+        return true;
+    }
+    query->matched++;
+    query->summary.count++;
+    query->page_bytes += kv->key_bytes + ((op->flags & MS_OP_KEYS_ONLY) == 0 ? kv->value_bytes : 0);
+    if (!emit_key(query, kv)) {
+        return false;
+    }
+    return (limit_remaining(query) > 0 && query->page_bytes < op->get.page_bytes) ||
+           stop_at(ordered, kv);
+}
+
+/* Looks for one matching key after a full page. */
+static bool on_key_after_page(void *ctx, const struct ms_kv *kv)
+{
+    struct query *query = ctx;
+    const bool matches = matches_filter(&query->op->get.filter, kv);
+
+    query->matched += matches;
+    return !matches;
+}
+
+int ms_range_read_page(struct ordered *ordered, const struct ms_scan *bounds)
+{
+    struct query *query = ordered->query;
+    struct ms_scan rest;
     int rc = MS_OK;
 
     if (ordered->last_bytes == 0) {
-        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_ordered_key, ordered);
-        if (rc == MS_OK && ordered->last_bytes > 0 && ordered->cached.keys > 0) {
-            rc = use_cached_count(ordered);
-        }
+        rc = query->kv_reader->walk(query->kv_reader->ctx, bounds, on_page_key, ordered);
     }
-    if (rc == MS_OK && ordered->last_bytes > 0) {
-        rc = count_remaining(ordered, bounds);
+    if (rc != MS_OK || ordered->last_bytes == 0) {
+        return rc;
     }
-    if (rc == MS_OK && query->rc == MS_OK) {
-        update_count_cache(ordered);
-    }
-    return rc;
+    rest = rest_of(ordered, bounds);
+    rest.keys_only = false; /* The filter needs the create revision. */
+    rest.without_values = true;
+    return query->kv_reader->walk(query->kv_reader->ctx, &rest, on_key_after_page, query);
 }

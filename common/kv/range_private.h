@@ -5,6 +5,7 @@
 #define METASTORE_COMMON_KV_RANGE_PRIVATE_H
 
 #include "common/kv/command.h"
+#include "common/kv/key_counter.h"
 #include "common/kv/range.h"
 
 /* The request and the totals of a range read in progress. */
@@ -20,33 +21,21 @@ struct query {
 };
 
 /*
- * State of a range read in key order. The read uses up to two scans. The first scan ends once it
- * has found all keys to return. The second scan counts the remaining keys without reading their
- * values. It is skipped if that count is already in the count cache.
+ * State of a range read in key order. The read first collects the keys to return. It then counts
+ * the remaining keys without reading their values.
  */
 struct ordered {
     struct query *query;
-    uint64_t total; /* number of keys in the range if it is known, otherwise 0 */
-    /*
-     * result from the count cache: the number of keys from the key `start` to the end of the range;
-     * cached.keys is 0 if the cache had no entry
-     */
-    struct ms_range_count cached;
-    uint64_t keys_before_start;
-    /*
-     * Hash that identifies the rest of the key range in the cache of key counts. The rest is what
-     * the next page will read. It starts at the first key beyond the request's limit.
-     */
-    struct ms_range_id next;
-    /* number of keys in the range that precede the next page; 0 until the `next` field is set */
-    uint64_t keys_before_next;
-    size_t start_bytes;
+    struct ms_key_counter *counter; /* owned; NULL until the remaining keys are being counted */
+    uint64_t keys_before_next;      /* number of keys in the range that precede `next` */
+    /* length of `next`, where the next page starts; 0 until the request's limit is reached */
+    size_t next_bytes;
     /*
      * length of `last`, which is the key at which collecting the keys to return stopped; 0 while
      * keys are still being collected
      */
     size_t last_bytes;
-    uint8_t start[MS_KEY_BYTES_MAX];
+    uint8_t next[MS_RANGE_END_BYTES_MAX];
     uint8_t last[MS_KEY_BYTES_MAX];
 };
 
@@ -85,5 +74,11 @@ static inline bool emit_key(struct query *query, const struct ms_kv *kv)
  * as MS_EAGAIN. An error from the emit callback is stored in ordered->query->rc instead.
  */
 int ms_range_read_ordered(struct ordered *ordered, const struct ms_scan *bounds);
+
+/* Like ms_range_read_ordered(), for a paged read (get.page_bytes is set). */
+int ms_range_read_page(struct ordered *ordered, const struct ms_scan *bounds);
+
+/* Like ms_range_read_ordered(), but only adds the keys within `bounds` to the read's count. */
+int ms_range_count(struct ordered *ordered, const struct ms_scan *bounds);
 
 #endif

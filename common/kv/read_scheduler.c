@@ -4,8 +4,8 @@
 
 /*
  * Limits on the bytes scanned when a read is first tried in a single step. A read that exceeds the
- * limit is queued and starts over, so the first try is wasted. The smaller limit applies while at
- * least BUSY_QUEUE_LENGTH reads are queued, to waste less work under load.
+ * limit is queued. While at least BUSY_QUEUE_LENGTH reads are queued, such a read starts over, so
+ * that the queue does not hold many partial results. The smaller limit then wastes less work.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)
@@ -37,25 +37,48 @@ static void begin_op(struct ms_read_scheduler *scheduler, struct ms_op_reader *o
     }
 }
 
+/* Discards the read that ms_read_scheduler_try() has paused, if there is one. */
+static void drop_tried(struct ms_read_scheduler *scheduler)
+{
+    ms_op_reader_fini(&scheduler->tried_reader);
+    scheduler->tried_reader.op = NULL;
+}
+
+void ms_read_scheduler_clear(struct ms_read_scheduler *scheduler)
+{
+    drop_tried(scheduler);
+    ms_count_cache_clear(&scheduler->counts);
+}
+
 int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_kv_reader *reader,
                           const struct ms_op *op, struct ms_result_writer *writer,
                           enum ms_result_code *code, size_t *cost_bytes)
 {
-    const size_t allowed_bytes = scheduler->count < BUSY_QUEUE_LENGTH ? TRY_BYTES : BUSY_TRY_BYTES;
-    struct ms_incremental_scan scan;
+    const bool is_busy = scheduler->count >= BUSY_QUEUE_LENGTH;
+    struct ms_incremental_scan *scan = &scheduler->tried_scan;
     struct ms_kv_reader step_reader;
-    struct ms_op_reader op_reader;
     int rc;
 
-    begin_op(scheduler, &op_reader, op, writer);
-    ms_incremental_scan_init(&scan);
-    rc = ms_incremental_scan_begin(&scan, reader, allowed_bytes, &step_reader);
+    drop_tried(scheduler);
+    begin_op(scheduler, &scheduler->tried_reader, op, writer);
+    ms_incremental_scan_init(scan);
+    rc =
+        ms_incremental_scan_begin(scan, reader, is_busy ? BUSY_TRY_BYTES : TRY_BYTES, &step_reader);
     if (rc == MS_OK) {
-        rc = ms_op_reader_run(&op_reader, &step_reader, code);
+        rc = ms_op_reader_run(&scheduler->tried_reader, &step_reader, code);
     }
-    ms_op_reader_fini(&op_reader);
-    *cost_bytes += scan.cost_bytes;
+    if (rc != MS_EAGAIN || is_busy) {
+        drop_tried(scheduler);
+    }
+    *cost_bytes += scan->cost_bytes;
     return rc == MS_EAGAIN && scheduler->count >= MS_LONG_READS_MAX ? MS_EBUSY : rc;
+}
+
+static void update_held_bytes(struct ms_read_scheduler *scheduler, struct ms_long_read *read)
+{
+    scheduler->held_bytes -= read->held_bytes;
+    read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->op_reader.range);
+    scheduler->held_bytes += read->held_bytes;
 }
 
 static void restart_read(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
@@ -73,7 +96,14 @@ void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_r
         ms_queue_init(&scheduler->round_robin);
     }
     *read = (struct ms_long_read){0};
-    restart_read(scheduler, read, op);
+    if (scheduler->tried_reader.op == op) {
+        ms_op_reader_move(&read->op_reader, &scheduler->tried_reader, &read->result);
+        read->scan = scheduler->tried_scan;
+        drop_tried(scheduler);
+        update_held_bytes(scheduler, read);
+    } else {
+        restart_read(scheduler, read, op);
+    }
     ms_queue_append(&scheduler->by_age, &read->age_node);
     ms_queue_append(&scheduler->round_robin, &read->round_robin_node);
 }
@@ -121,8 +151,6 @@ int ms_read_scheduler_step(struct ms_read_scheduler *scheduler, struct ms_long_r
         restart_read(scheduler, read, read->op_reader.op);
         rc = MS_EAGAIN;
     }
-    scheduler->held_bytes -= read->held_bytes;
-    read->held_bytes = read->result.capacity + ms_range_reader_bytes(read->op_reader.range);
-    scheduler->held_bytes += read->held_bytes;
+    update_held_bytes(scheduler, read);
     return rc;
 }

@@ -52,7 +52,13 @@ struct ms_read_scheduler {
     struct ms_queue by_age;
     struct ms_queue round_robin;
     struct ms_count_cache counts;
+    /* the read that ms_read_scheduler_try() has paused; tried_reader.op is NULL if there is none */
+    struct ms_op_reader tried_reader;
+    struct ms_incremental_scan tried_scan;
 };
+
+/* Frees what the scheduler remembers of earlier reads. Does not affect the queued reads. */
+void ms_read_scheduler_clear(struct ms_read_scheduler *scheduler);
 
 /*
  * Empties `writer` and tries to run `op` in a single step, as ms_op_read() does. Adds the number of
@@ -66,8 +72,9 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
                           enum ms_result_code *code, size_t *cost_bytes);
 
 /*
- * Queues an operation for which ms_read_scheduler_try() returned MS_EAGAIN. read and op must stay
- * valid until ms_read_scheduler_remove().
+ * Queues the operation for which ms_read_scheduler_try() has just returned MS_EAGAIN. The read
+ * continues where that call stopped, and takes the buffer of that call's writer. read and op must
+ * stay valid until ms_read_scheduler_remove().
  */
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                            const struct ms_op *op);

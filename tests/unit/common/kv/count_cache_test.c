@@ -8,46 +8,67 @@
 
 static struct ms_count_cache cache;
 
-static struct ms_range_id id_of(const char *key, const char *end)
+static void add(const char *key, const char *end, uint64_t revision, uint64_t keys)
 {
     const struct ms_key_range range = fake_range(key, end);
 
-    return ms_range_id_of(&range);
+    ms_count_cache_add(&cache, &range, revision, keys);
 }
 
-/* Returns the cached number of keys, or 0 if there is none. */
-static uint64_t find(struct ms_range_id id, uint64_t revision)
+/* Returns the cached number of keys at or before a revision, or 0 if there is none. */
+static uint64_t find(const char *key, const char *end, uint64_t revision)
 {
-    struct ms_range_count count;
+    const struct ms_key_range range = fake_range(key, end);
+    const struct ms_range_count *count = ms_count_cache_find_up_to(&cache, &range, revision);
 
-    return ms_count_cache_find(&cache, &id, revision, &count) ? count.keys : 0;
+    return count != NULL ? count->keys : 0;
+}
+
+/* Returns the cached number of keys at exactly one revision, or 0 if there is none. */
+static uint64_t find_at(const char *key, const char *end, uint64_t revision)
+{
+    const struct ms_key_range range = fake_range(key, end);
+    const struct ms_range_count *count = ms_count_cache_find_at(&cache, &range, revision);
+
+    return count != NULL ? count->keys : 0;
 }
 
 Test(count_cache, returns_the_newest_count_that_is_not_in_the_future)
 {
-    const struct ms_range_count newer = {id_of("a", "bc"), 9, 2};
+    add("b", "bc", 9, 2);
+    add("b", "bc", 5, 1);
+    cr_assert_eq(find("b", "bc", 4), 0);
+    cr_assert_eq(find("b", "bc", 8), 1);
+    cr_assert_eq(find("b", "bc", 9), 2);
+    cr_assert_eq(find("a", "bc", 9), 0);
+    cr_assert_eq(find("b", "bd", 9), 0);
+    ms_count_cache_remove(&cache, 1);
+    cr_assert_eq(find("b", "bc", 9), 1);
+    ms_count_cache_clear(&cache);
+    cr_assert_eq(find("b", "bc", 9), 0);
+}
 
-    ms_count_cache_add(&cache, &newer);
-    ms_count_cache_add(&cache, &(struct ms_range_count){newer.id, 5, 1});
-    cr_assert_eq(find(newer.id, 4), 0);
-    cr_assert_eq(find(newer.id, 8), 1);
-    cr_assert_eq(find(newer.id, 9), 2);
-    cr_assert_eq(find(id_of("ab", "c"), 9), 0);
-    cr_assert_eq(find(id_of("a", "bd"), 9), 0);
-    ms_count_cache_remove(&cache, &newer);
-    cr_assert_eq(find(newer.id, 9), 1);
+Test(count_cache, returns_the_nearest_count_at_a_revision)
+{
+    add("c", "z", 5, 30);
+    add("f", "z", 5, 20);
+    add("g", "z", 6, 10);
+    cr_assert_eq(find_at("a", "z", 5), 30);
+    cr_assert_eq(find_at("e", "z", 5), 30);
+    cr_assert_eq(find_at("f", "z", 5), 20);
+    cr_assert_eq(find_at("h", "z", 5), 20);
+    cr_assert_eq(find_at("h", "z", 7), 0);
+    cr_assert_eq(find_at("h", "y", 5), 0);
 }
 
 Test(count_cache, a_full_cache_replaces_its_oldest_entry)
 {
-    const struct ms_range_id id = id_of("a", "b");
-
     for (uint64_t i = 1; i <= MS_COUNT_CACHE_ENTRIES + 1; i++) {
-        ms_count_cache_add(&cache, &(struct ms_range_count){id, i, i});
+        add("a", "b", i, i);
     }
-    cr_assert_eq(find(id, 1), 0);
-    cr_assert_eq(find(id, 2), 2);
-    cr_assert_eq(find(id, UINT64_MAX), MS_COUNT_CACHE_ENTRIES + 1);
+    cr_assert_eq(find("a", "b", 1), 0);
+    cr_assert_eq(find("a", "b", 2), 2);
+    cr_assert_eq(find("a", "b", UINT64_MAX), MS_COUNT_CACHE_ENTRIES + 1);
 }
 
 static int compacted_meta(void *ctx, struct ms_store_meta *out)
@@ -71,7 +92,7 @@ Test(count_cache, a_count_cannot_be_updated_from_compacted_history)
 {
     const struct ms_kv_reader reader = {.meta = compacted_meta, .history = compacted_history};
     const struct ms_key_range range = fake_range("a", "b");
-    const struct ms_range_count count = {ms_range_id_of(&range), 5, 7};
+    const struct ms_range_count count = {.revision = 5, .keys = 7};
     uint64_t keys = 0;
 
     cr_assert_eq(ms_range_count_at(&reader, &range, &count, 6, &keys), MS_ENOENT);

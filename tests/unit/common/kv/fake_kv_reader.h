@@ -21,6 +21,8 @@ struct fake_kv_reader {
     uint64_t compact_revision;
     size_t visits; /* number of keys that all calls to fake_walk() have visited */
     size_t walks;  /* number of calls to fake_walk() so far */
+    size_t values; /* number of values that fake_get() and fake_walk() have read */
+    uint64_t keys; /* number of live keys */
 };
 
 /* Appends a put or a tombstone at the next revision. */
@@ -34,6 +36,7 @@ static inline void fake_add(struct fake_kv_reader *fake, const char *key, const 
                        .mod_revision = fake->revision + 1,
                        .create_revision = fake->revision + 1,
                        .version = 1};
+    bool existed = false;
 
     cr_assert_lt(fake->count, FAKE_CHANGES_MAX);
     fake->revision++;
@@ -41,13 +44,15 @@ static inline void fake_add(struct fake_kv_reader *fake, const char *key, const 
         const struct ms_change *old = &fake->changes[i - 1];
 
         if (ms_key_compare(old->kv.key, old->kv.key_bytes, kv.key, kv.key_bytes) == 0) {
-            if (!old->tombstone) {
+            existed = !old->tombstone;
+            if (existed) {
                 kv.create_revision = old->kv.create_revision;
                 kv.version = old->kv.version + 1;
             }
             break;
         }
     }
+    fake->keys = fake->keys - existed + !tombstone;
     fake->changes[fake->count++] = (struct ms_change){.kv = kv, .tombstone = tombstone};
 }
 
@@ -68,8 +73,8 @@ static inline int fake_meta(void *ctx, struct ms_store_meta *out)
 {
     const struct fake_kv_reader *fake = ctx;
 
-    *out = (struct ms_store_meta){.revision = fake->revision,
-                                  .compact_revision = fake->compact_revision};
+    *out = (struct ms_store_meta){
+        .revision = fake->revision, .compact_revision = fake->compact_revision, .keys = fake->keys};
     return MS_OK;
 }
 
@@ -77,7 +82,7 @@ static inline int fake_meta(void *ctx, struct ms_store_meta *out)
 static inline int fake_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                            struct ms_kv *out)
 {
-    const struct fake_kv_reader *fake = ctx;
+    struct fake_kv_reader *fake = ctx;
 
     for (size_t i = fake->count; i > 0; i--) {
         const struct ms_change *change = &fake->changes[i - 1];
@@ -85,6 +90,7 @@ static inline int fake_get(void *ctx, const uint8_t *key, size_t key_bytes, uint
         if ((revision == 0 || change->kv.mod_revision <= revision) &&
             ms_key_compare(change->kv.key, change->kv.key_bytes, key, key_bytes) == 0) {
             *out = change->kv;
+            fake->values += !change->tombstone;
             return change->tombstone ? MS_ENOENT : MS_OK;
         }
     }
@@ -133,6 +139,8 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
 
         last = &all[i];
         if (!newest || kv.sub != 0 || from < 0 || (from == 0 && range->after) ||
+            (range->prefix != NULL && (kv.key_bytes < range->prefix_bytes ||
+                                       memcmp(kv.key, range->prefix, range->prefix_bytes) != 0)) ||
             (range->to != NULL &&
              ms_key_compare(kv.key, kv.key_bytes, range->to, range->to_bytes) >= 0)) {
             continue;
@@ -140,6 +148,10 @@ static inline int fake_walk(void *ctx, const struct ms_scan *range, ms_kv_visit 
         if (range->keys_only) {
             kv = (struct ms_kv){
                 .key = kv.key, .key_bytes = kv.key_bytes, .mod_revision = kv.mod_revision};
+        } else if (range->without_values) {
+            kv.value = NULL;
+        } else {
+            fake->values++;
         }
         fake->visits++;
         go_on = visit(visit_ctx, &kv);

@@ -1,0 +1,43 @@
+/*
+ * Counts the keys of a range without reading their values, and if possible without visiting them.
+ *
+ * The count can often be derived from a number that is already known:
+ *
+ *   - An earlier page has cached a count that starts at another key (common/kv/count_cache.h). Only
+ *     the keys between the two starts need to be counted. There are such keys if a client repeats a
+ *     page, or sends some of its pages to other members.
+ *   - The store knows its total number of keys. Only the keys outside the range need to be counted.
+ *
+ * Nothing tells in advance whether such an indirect count is shorter than the direct one. The
+ * counter therefore alternates between the two, until one of them is complete.
+ */
+#ifndef METASTORE_COMMON_KV_KEY_COUNTER_H
+#define METASTORE_COMMON_KV_KEY_COUNTER_H
+
+#include "common/kv/count_cache.h"
+
+struct ms_key_counter;
+
+struct ms_key_counter_options {
+    const struct ms_op *op; /* the range read; must stay valid until the counter is destroyed */
+    struct ms_count_cache *cache; /* borrowed */
+    /* The part of the range that is not counted yet. Its keys must stay valid as long as op. */
+    struct ms_scan rest;
+    uint64_t counted; /* number of keys in the range that precede `rest` */
+};
+
+/* Creates a counter. Returns NULL if out of memory. */
+struct ms_key_counter *ms_key_counter_create(const struct ms_key_counter_options *options);
+
+/* Frees a counter, which may be NULL. */
+void ms_key_counter_destroy(struct ms_key_counter *counter);
+
+/*
+ * Sets *keys to the number of keys in the whole range. If the read continues an earlier page,
+ * removes the count of that page from the cache. Returns an error from `reader`. After MS_EAGAIN,
+ * call this function again to resume.
+ */
+int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
+                       uint64_t *keys);
+
+#endif
