@@ -229,8 +229,9 @@ static bool has_caught_up(void *ctx, node_id peer, raft_index index)
 
     raft_status(node->raft, &status);
     progress = membership_progress(&status, peer);
-    return progress == NULL ||
-           (progress->state == RAFT_PROGRESS_REPLICATE && progress->match >= index);
+    /* Many entries can accumulate while a large snapshot is written, sent and installed. */
+    return progress == NULL || (progress->state == RAFT_PROGRESS_REPLICATE &&
+                                progress->match >= index && progress->next > status.basic.commit);
 }
 
 /* ---- creation ---- */

@@ -162,7 +162,7 @@ Test(snapshot_send, snapshot_is_opened_sent_and_closed)
     world_fini(&world);
 }
 
-Test(snapshot_send, install_timeout_starts_at_delivery)
+Test(snapshot_send, install_timeout_starts_at_delivery_and_grows_with_the_size)
 {
     struct raft_snapshot *snapshot;
     peers_transfer transfer;
@@ -178,7 +178,9 @@ Test(snapshot_send, install_timeout_starts_at_delivery)
     tick_ms(&world, 100);
     tick_ms(&world, 119000);
     cr_assert_eq(world.sent_count, 0, "the session must stay open during the installation");
-    tick_ms(&world, 1000);
+    tick_ms(&world, FILE_BYTES / 1000);
+    tick_ms(&world, 9000);
+    cr_assert_eq(world.sent_count, 0, "a large snapshot must get more time");
     tick_ms(&world, 9000);
     cr_assert_eq(world_next_sent(&world, MS_IPC_SNAP_CLOSE).body.close.session, 1);
     raft_snapshot_release(snapshot);
