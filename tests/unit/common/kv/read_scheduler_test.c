@@ -348,3 +348,29 @@ Test(read_scheduler, a_read_in_several_steps_reads_each_value_once)
     op.get.page_bytes = 20 * sizeof(value);
     cr_assert_eq(compare_with_plain_read(&op), 20);
 }
+
+Test(read_scheduler, a_long_list_of_large_values_gives_up_early_if_it_can_be_sent_in_pages)
+{
+    static uint8_t value[15000];
+    const struct ms_kv_reader kv_reader = fake_kv_reader(&fake);
+    struct ms_op op = {
+        .kind = MS_OP_RANGE, .range = fake_range("k", "l"), .read.bytes_max = 8 << 20};
+
+    fill(value, sizeof(value));
+    cr_assert_eq(compare_with_plain_read(&op), KEYS, "a read without a revision must not give up");
+    op.get.revision = fake.revision;
+    fake.values = 0;
+    ms_read_scheduler_add(scheduler, reads, &op);
+    cr_assert_eq(ms_read_scheduler_step(scheduler, reads, &kv_reader), MS_OK);
+    cr_assert_eq(reads->code, MS_RESULT_RESULT_TOO_LARGE);
+    cr_assert_lt(fake.values, KEYS / 10);
+    ms_read_scheduler_remove(scheduler, reads);
+
+    op.read.is_outline = 1;
+    fake.values = 0;
+    ms_read_scheduler_add(scheduler, reads, &op);
+    cr_assert_eq(ms_read_scheduler_step(scheduler, reads, &kv_reader), MS_OK);
+    cr_assert_eq(reads->code, MS_RESULT_OK);
+    cr_assert_eq(fake.values, 0);
+    ms_read_scheduler_remove(scheduler, reads);
+}
