@@ -116,10 +116,10 @@ node_id leader_policy_tick(struct leader_policy *policy, const struct leader_pol
     }
     /*
      * Under constant load, a distant voter never has the newest entry. It is enough that the voter
-     * is less than half an election timeout behind, because a transfer pauses the writes and may
+     * is about half an election timeout behind, because a transfer pauses the writes and may
      * take a whole timeout.
      */
-    if (policy->lead_ticks++ % MAX(policy->election_ticks / 4, 1) == 0) {
+    if (policy->lead_ticks++ % MAX(policy->election_ticks / 3, 1) == 0) {
         policy->older_commit = policy->newer_commit;
         policy->newer_commit = basic->commit;
     }

@@ -31,6 +31,20 @@ scenario('a follower shows the status, lag, version and size of all members', as
     await inspect('cluster');
 }, {size: 3});
 
+scenario('zones, leader priorities and round-trip times are shown', async (tools) => {
+    const {page, cluster, open, inspect} = tools;
+    const [first, second] = cluster.nodes;
+
+    await second.kill();
+    await second.start([...second.options, '--zone', 'east', '--leader-priority', '0']);
+    await open('#cluster', first);
+    await row(page, `node ${second.id} zone east leader priority 0`).waitFor();
+    await row(page, 'east 1 1 of 1 no').waitFor();
+    await row(page, `from node ${first.id} – [\\d.]+ .?s`).waitFor();
+    await page.getByText(`member ${first.id} has no zone`).waitFor();
+    await inspect('zones');
+}, {size: 2});
+
 scenario('a leadership transfer can be started from a follower', async (tools) => {
     const {cluster, open, see, press, confirm} = tools;
     const [, follower] = await cluster.leaderFirst();

@@ -12,6 +12,7 @@
  * --storage and --raft-log select the backends of all members. --mixed gives the members different
  * backends. --upgrade-from runs a rolling upgrade from an older build instead of the faults.
  * --auth enables authentication. The clients then identify themselves as a user who is not root.
+ * --zones puts the members into three zones with different leader priorities.
  */
 #include <getopt.h>
 #include <inttypes.h>
@@ -74,12 +75,19 @@ static const char *const on_rocks[] = {"--storage", "rocksdb", "--raft-log", "wa
 static const char *const all_on_rocks[] = {"--storage", "rocksdb", "--raft-log", "rocksdb", NULL};
 static const char *const *const kinds[] = {on_memory, on_rocks, all_on_rocks};
 
+/* Placements that are assigned round-robin to the members when --zones is given. */
+static const char *const in_east[] = {"--zone=east", "--leader-priority=0", NULL};
+static const char *const in_west[] = {"--zone=west", "--leader-priority=1", NULL};
+static const char *const in_north[] = {"--zone=north", "--leader-priority=100", NULL};
+static const char *const *const placements[] = {in_east, in_west, in_north};
+
 static struct cluster cluster;
 static struct cluster_clients clients;
 static struct faults faults;
 static struct watchers watchers;
 static const char *old_binary; /* The argument of --upgrade-from, or NULL. */
 static const char *auth_kind;  /* The argument of --auth, or NULL. */
+static bool has_zones;
 
 static void pause_a_little(void)
 {
@@ -257,6 +265,9 @@ static bool run(size_t initial_members, bool mixed, unsigned seconds, uint64_t s
     for (size_t i = 0; mixed && i < cluster.node_count; i++) {
         cluster.node_arguments[i] = kinds[i % (sizeof(kinds) / sizeof(kinds[0]))];
     }
+    for (size_t i = 0; has_zones && i < cluster.node_count; i++) {
+        cluster.node_arguments[i] = placements[i % (sizeof(placements) / sizeof(placements[0]))];
+    }
     clients.cluster = &cluster;
     start_initial_members();
     if (auth_kind != NULL) {
@@ -309,12 +320,17 @@ static unsigned number_argument(const char *text, unsigned low, unsigned high)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"nodes", required_argument, NULL, 'n'},     {"seconds", required_argument, NULL, 's'},
-        {"seed", required_argument, NULL, 'r'},      {"storage", required_argument, NULL, 'e'},
-        {"raft-log", required_argument, NULL, 'l'},  {"mixed", no_argument, NULL, 'x'},
-        {"read-mode", required_argument, NULL, 'm'}, {"upgrade-from", required_argument, NULL, 'u'},
-        {"auth", required_argument, NULL, 'a'},      {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"nodes", required_argument, NULL, 'n'},
+                                            {"seconds", required_argument, NULL, 's'},
+                                            {"seed", required_argument, NULL, 'r'},
+                                            {"storage", required_argument, NULL, 'e'},
+                                            {"raft-log", required_argument, NULL, 'l'},
+                                            {"mixed", no_argument, NULL, 'x'},
+                                            {"read-mode", required_argument, NULL, 'm'},
+                                            {"upgrade-from", required_argument, NULL, 'u'},
+                                            {"auth", required_argument, NULL, 'a'},
+                                            {"zones", no_argument, NULL, 'z'},
+                                            {NULL, 0, NULL, 0}};
     unsigned nodes = 3;
     unsigned seconds = 20;
     bool mixed = false;
@@ -346,6 +362,9 @@ int main(int argc, char **argv)
         case 'x':
             mixed = true;
             break;
+        case 'z':
+            has_zones = true;
+            break;
         case 'u':
             old_binary = optarg;
             break;
@@ -355,10 +374,14 @@ int main(int argc, char **argv)
         default:
             (void)fprintf(stderr, "usage: cluster-test [--nodes N] [--seconds N] [--seed N] "
                                   "[--read-mode safe|lease] [--storage KIND] "
-                                  "[--raft-log KIND] [--mixed] [--upgrade-from PROGRAM] "
+                                  "[--raft-log KIND] [--mixed | --zones] [--upgrade-from PROGRAM] "
                                   "[--auth basic|token]\n");
             return 2;
         }
+    }
+    if (mixed && has_zones) {
+        (void)fprintf(stderr, "cluster-test: --mixed cannot be used with --zones\n");
+        return 2;
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     seed = test_seed("cluster test");

@@ -429,11 +429,16 @@ static void replace_stalled_leader(struct sim *sim)
 /* Checks that leadership moves to a voter with the highest priority, and then stays there. */
 static void settle_leadership(struct sim *sim)
 {
+    /* A delayed or duplicated request from the time of the faults could still move leadership. */
+    const uint64_t quiet_at = sim->now + 2 * sim->profile.delay_tail_us + election_us(sim);
     const uint64_t deadline =
-        sim->now + (BACKOFF_ELECTIONS + RECOVERY_ELECTIONS) * election_us(sim);
+        quiet_at + (BACKOFF_ELECTIONS + RECOVERY_ELECTIONS) * election_us(sim);
     const struct sim_node *node;
     raft_term term;
 
+    while (sim->now < quiet_at) {
+        next_event(sim);
+    }
     while ((node = leader(sim)) == NULL || !priorities_is_preferred(sim, node)) {
         if (sim->now > deadline) {
             report_fail("preferred-leader", "node %lu leads, but a voter has a higher priority",

@@ -114,9 +114,9 @@ Test(leader_policy, distant_voter_under_load_is_caught_up_but_a_slow_one_is_not)
 {
     start(1, 50, 1);
     entries_per_tick = 100;
-    lag[1] = entries_per_tick * TIMEOUT / 2;
+    lag[1] = entries_per_tick * (TIMEOUT / 2 + 1);
     cr_assert_eq(wait_for_choice(NEVER), NEVER);
-    lag[1] = entries_per_tick * 3;
+    lag[1] = entries_per_tick * 4;
     cr_assert_lt(wait_for_choice(NEVER), TIMEOUT);
     status.progress[1].state = RAFT_PROGRESS_SNAPSHOT;
     cr_assert_eq(wait_for_choice(NEVER), NEVER);
