@@ -23,13 +23,6 @@
  */
 #define READ_BYTES 16384
 
-/*
- * Outgoing frames are combined into one socket write until their total size reaches this limit. The
- * last frame may push the total over the limit.
- */
-#define WRITE_BYTES       (64 << 10)
-#define WRITE_BYTES_START 2048
-
 #define CREDIT_PER_S   1000
 #define CHECK_EVERY_MS 2000
 
@@ -66,21 +59,8 @@ static void destroy(struct http2_connection *connection)
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
-/* Reserves frame_bytes at the end of the output buffer and returns a pointer to that space. */
-static uint8_t *reserve(struct http2_connection *connection, size_t frame_bytes)
-{
-    size_t needed_bytes = connection->out_bytes + frame_bytes;
-
-    if (needed_bytes > connection->out_capacity_bytes) {
-        connection->out_capacity_bytes =
-            needed_bytes > WRITE_BYTES_START ? WRITE_BYTES + needed_bytes : WRITE_BYTES_START;
-        connection->out = h2o_mem_realloc(connection->out, connection->out_capacity_bytes);
-    }
-    return connection->out + connection->out_bytes;
-}
-
 /*
- * Copies ready frames into the output buffer until it holds WRITE_BYTES. Returns false if
+ * Copies ready frames into the output buffer until it holds HTTP2_WRITE_BYTES. Returns false if
  * libnghttp2 runs out of memory.
  */
 static bool collect_frames(struct http2_connection *connection)
@@ -88,10 +68,9 @@ static bool collect_frames(struct http2_connection *connection)
     const uint8_t *frame;
     ssize_t frame_bytes = 0;
 
-    while (connection->out_bytes < WRITE_BYTES &&
+    while (connection->out_bytes < HTTP2_WRITE_BYTES &&
            (frame_bytes = nghttp2_session_mem_send(connection->session, &frame)) > 0) {
-        memcpy(reserve(connection, (size_t)frame_bytes), frame, (size_t)frame_bytes);
-        connection->out_bytes += (size_t)frame_bytes;
+        memcpy(http2_extend_output(connection, (size_t)frame_bytes), frame, (size_t)frame_bytes);
     }
     return frame_bytes >= 0;
 }
@@ -149,7 +128,7 @@ static void on_flush(h2o_timeout_entry_t *entry)
  */
 static bool is_stalled(const struct http2_connection *connection)
 {
-    return connection->writing != NULL && connection->out_bytes >= WRITE_BYTES;
+    return connection->writing != NULL && connection->out_bytes >= HTTP2_WRITE_BYTES;
 }
 
 /* Processes buffered input. Returns false if the connection must be destroyed. */
@@ -169,7 +148,7 @@ static bool receive(struct http2_connection *connection)
         }
         done_bytes += (size_t)consumed_bytes;
         connection->keepalive.has_received = true;
-        if (connection->writing == NULL && connection->out_bytes >= WRITE_BYTES) {
+        if (connection->writing == NULL && connection->out_bytes >= HTTP2_WRITE_BYTES) {
             /*
              * Start the write now, so that is_stalled() can detect a client that keeps sending
              * requests but reads no responses. is_stalled() can detect this only while a write is
@@ -454,6 +433,7 @@ static bool create_session(struct http2_connection *connection)
 
     if (ok) {
         http2_stream_setup(callbacks);
+        http2_response_setup(callbacks);
         set_options(option, connection->server->options.streams_max);
         /* The session copies the callbacks and the options. */
         ok = nghttp2_session_server_new2(&connection->session, callbacks, connection, option) == 0;

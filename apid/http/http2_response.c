@@ -13,6 +13,7 @@
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
+#include "common/be.h"
 
 /*
  * Maximum number of response fields: :status, server, date, content-length, the headers from
@@ -20,6 +21,8 @@
  */
 #define FIELDS_MAX (14 + HTTP_CORS_HEADERS_MAX + RESPONSE_TRAILERS_MAX)
 #define DIGITS_MAX 20
+
+#define FRAME_HEADER_BYTES 9
 
 /* Returns a header field. libnghttp2 copies the value but not the name, which must stay valid. */
 static nghttp2_nv field_of(const char *name, size_t name_bytes, const char *value,
@@ -66,15 +69,11 @@ static void save_trailers(struct http2_stream *stream, const struct response *re
     }
 }
 
-/* Data callback through which libnghttp2 reads the next bytes of the response body. */
-static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
-                                  size_t capacity_bytes, uint32_t *flags,
-                                  nghttp2_data_source *source, void *ctx)
+/* Moves up to capacity_bytes of the response body to `buf`. Returns the number of bytes moved. */
+static size_t move_body(struct http2_stream *stream, uint8_t *buf, size_t capacity_bytes)
 {
-    struct http2_stream *stream = source->ptr;
-    size_t moved_bytes = http_send_queue_read(&stream->base.send_queue, buf, capacity_bytes);
+    const size_t moved_bytes = http_send_queue_read(&stream->base.send_queue, buf, capacity_bytes);
 
-    (void)ctx;
     if (stream->unread_bytes > 0) {
         stream->unread_bytes -= moved_bytes;
         stream->connection->unread_bytes -= moved_bytes;
@@ -83,6 +82,73 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
         stream->sent_at = http_now(stream->connection->server);
         stream->connection->base->last_sent_at = stream->sent_at;
     }
+    return moved_bytes;
+}
+
+/* Writes the header of a frame (RFC 9113 4.1). */
+static void write_frame_header(uint8_t *dst, size_t len_bytes, uint8_t type, uint8_t flags,
+                               int32_t id)
+{
+    ms_be_put_u32(dst, (uint32_t)len_bytes << 8 | type);
+    dst[4] = flags;
+    ms_be_put_u32(dst + 5, (uint32_t)id);
+}
+
+/* Returns true if send_grpc_end() can send the rest of the response with one DATA frame. */
+static bool can_send_grpc_end(const struct http2_stream *stream, size_t capacity_bytes)
+{
+    const size_t len_bytes = stream->base.send_queue.len_bytes;
+    const nghttp2_nv *trailer = &stream->trailers[0];
+
+    return stream->response_ended && len_bytes > 0 && len_bytes <= capacity_bytes &&
+           !stream->connection->has_new_settings && stream->trailer_count == 1 &&
+           h2o_memis(trailer->name, trailer->namelen, H2O_STRLIT("grpc-status")) &&
+           h2o_memis(trailer->value, trailer->valuelen, H2O_STRLIT("0"));
+}
+
+/*
+ * Writes the last DATA frame of a successful gRPC call, and the call's trailers.
+ *
+ * libnghttp2 spends about a tenth of a short call's instructions on the trailers, although they are
+ * constant. It is therefore told that the DATA frame ends the stream, and this callback moves the
+ * END_STREAM flag to a HEADERS frame of its own. That frame affects neither flow control nor the
+ * header compression table, so libnghttp2's state stays correct.
+ */
+static int send_grpc_end(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
+                         size_t len_bytes, nghttp2_data_source *source, void *ctx)
+{
+    /* A literal header field without indexing (RFC 7541 6.2.2). Each string follows its length. */
+    static const char fields[] = "\0\013grpc-status\0010";
+    const size_t fields_bytes = sizeof(fields) - 1;
+    struct http2_connection *connection = ctx;
+    uint8_t *data = http2_extend_output(connection, FRAME_HEADER_BYTES + len_bytes +
+                                                        FRAME_HEADER_BYTES + fields_bytes);
+    uint8_t *trailers = data + FRAME_HEADER_BYTES + len_bytes;
+
+    (void)session;
+    (void)header;
+    write_frame_header(data, len_bytes, NGHTTP2_DATA, NGHTTP2_FLAG_NONE, frame->hd.stream_id);
+    (void)move_body(source->ptr, data + FRAME_HEADER_BYTES, len_bytes);
+    write_frame_header(trailers, fields_bytes, NGHTTP2_HEADERS,
+                       NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, frame->hd.stream_id);
+    memcpy(trailers + FRAME_HEADER_BYTES, fields, fields_bytes);
+    return connection->out_bytes < HTTP2_WRITE_BYTES ? 0 : NGHTTP2_ERR_PAUSE;
+}
+
+/* Data callback through which libnghttp2 reads the next bytes of the response body. */
+static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
+                                  size_t capacity_bytes, uint32_t *flags,
+                                  nghttp2_data_source *source, void *ctx)
+{
+    struct http2_stream *stream = source->ptr;
+    size_t moved_bytes;
+
+    (void)ctx;
+    if (can_send_grpc_end(stream, capacity_bytes)) {
+        *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_COPY;
+        return (ssize_t)stream->base.send_queue.len_bytes;
+    }
+    moved_bytes = move_body(stream, buf, capacity_bytes);
     if (stream->base.send_queue.first != NULL) {
         return (ssize_t)moved_bytes;
     }
@@ -246,4 +312,9 @@ void http2_end(struct http_exchange *exchange, const struct response *end)
     save_trailers(stream, end);
     stream->response_ended = true;
     resume(stream);
+}
+
+void http2_response_setup(nghttp2_session_callbacks *callbacks)
+{
+    nghttp2_session_callbacks_set_send_data_callback(callbacks, send_grpc_end);
 }

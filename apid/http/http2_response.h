@@ -19,4 +19,7 @@ void http2_end(struct http_exchange *exchange, const struct response *end);
 /* Implements http_stream_response(). */
 void http2_stream_response(struct http_exchange *exchange);
 
+/* Registers the libnghttp2 callbacks that send responses. */
+void http2_response_setup(nghttp2_session_callbacks *callbacks);
+
 #endif

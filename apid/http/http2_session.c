@@ -17,12 +17,29 @@
  */
 #define CREDIT_PER_STREAM 20
 
+/* Initial capacity of the output buffer. */
+#define WRITE_BYTES_START 2048
+
 void http2_schedule_flush(struct http2_connection *connection)
 {
     if (!h2o_timeout_is_linked(&connection->flush)) {
         h2o_timeout_link(connection->server->loop, &connection->server->context.zero_timeout,
                          &connection->flush);
     }
+}
+
+uint8_t *http2_extend_output(struct http2_connection *connection, size_t len_bytes)
+{
+    const size_t used_bytes = connection->out_bytes;
+    const size_t needed_bytes = used_bytes + len_bytes;
+
+    if (needed_bytes > connection->out_capacity_bytes) {
+        connection->out_capacity_bytes =
+            needed_bytes > WRITE_BYTES_START ? HTTP2_WRITE_BYTES + needed_bytes : WRITE_BYTES_START;
+        connection->out = h2o_mem_realloc(connection->out, connection->out_capacity_bytes);
+    }
+    connection->out_bytes = needed_bytes;
+    return connection->out + used_bytes;
 }
 
 void http2_charge(struct http2_connection *connection, int32_t cost)

@@ -18,6 +18,11 @@
  * http2_charge().
  */
 #define HTTP2_CREDIT_MAX 10000
+/*
+ * Outgoing frames are combined into one socket write until their total size reaches this limit. The
+ * last frame may push the total over the limit.
+ */
+#define HTTP2_WRITE_BYTES (64 << 10)
 
 struct http2_connection {
     struct http_connection *base;
@@ -40,6 +45,12 @@ struct http2_connection {
     size_t response_estimate_bytes;
     /* True if the server is withholding a flow control window update from at least one stream. */
     bool has_deferred_windows;
+    /*
+     * True if the client has sent SETTINGS since libnghttp2 last sent headers. The next header
+     * block might then have to announce a new table size (RFC 7541 4.2), which only libnghttp2 can
+     * do.
+     */
+    bool has_new_settings;
     /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
     h2o_timeout_entry_t flush;
     struct ms_instant checked_at; /* Time of the last timeout check. */
@@ -116,6 +127,9 @@ struct http2_stream {
 
 /* Schedules all submitted frames to be sent at the end of this event loop iteration. */
 void http2_schedule_flush(struct http2_connection *connection);
+
+/* Adds len_bytes to the end of the output buffer, and returns that space for the caller to fill. */
+uint8_t *http2_extend_output(struct http2_connection *connection, size_t len_bytes);
 
 /*
  * Subtracts `cost` from the connection's abuse budget, which limits how much useless work a client

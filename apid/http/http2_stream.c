@@ -512,6 +512,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA) {
         http2_charge(connection, FRAME_COST);
         http2_limit_pings(connection, frame);
+        connection->has_new_settings |= frame->hd.type == NGHTTP2_SETTINGS;
         return 0;
     }
     if (frame->hd.type == NGHTTP2_DATA && frame->hd.length == 0 && !is_end) {
@@ -549,6 +550,9 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     if (frame->hd.type == NGHTTP2_DATA || frame->hd.type == NGHTTP2_HEADERS) {
         http2_charge(connection, -DATA_GAIN);
         connection->keepalive.has_sent = true;
+    }
+    if (frame->hd.type == NGHTTP2_HEADERS) {
+        connection->has_new_settings = false;
     }
     return 0;
 }

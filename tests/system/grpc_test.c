@@ -274,3 +274,41 @@ Test(grpc, watches_of_one_key_get_their_own_responses)
     grpc_disconnect(&grpc);
     node_finish(&node);
 }
+
+static void change_setting(int32_t id, uint32_t value)
+{
+    const nghttp2_settings_entry setting = {id, value};
+
+    cr_assert_eq(nghttp2_submit_settings(grpc.session, 0, &setting, 1), 0);
+}
+
+/* The client ends the connection unless the first header block announces the new table size. */
+Test(grpc, trailers_follow_a_change_of_the_header_table_size)
+{
+    static struct grpc_call blocked;
+    static struct grpc_call rejected;
+    struct grpc_message request = {0};
+
+    node_start(&node, NULL);
+    grpc_connect(&grpc);
+    put_shared("value");
+    change_setting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0);
+    grpc_add_text(&request, 1, "/shared");
+    grpc_begin(&grpc, &blocked, "KV/Range", &request, true);
+    /* An error needs no flow control window, and follows the headers of the first response. */
+    grpc_begin(&grpc, &rejected, "KV/Unknown", &request, true);
+    while (!rejected.is_closed) {
+        grpc_exchange(&grpc);
+    }
+    cr_assert_eq(blocked.response_bytes, 0);
+    change_setting(NGHTTP2_SETTINGS_HEADER_TABLE_SIZE, 0);
+    change_setting(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 65535);
+    while (!blocked.is_closed) {
+        grpc_exchange(&grpc);
+    }
+    cr_assert_str_eq(blocked.status, "0");
+    cr_assert(has_value(grpc_field(await_response(&blocked), 2), "value"));
+    put_shared("another value");
+    grpc_disconnect(&grpc);
+    node_finish(&node);
+}
