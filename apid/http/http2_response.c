@@ -297,7 +297,7 @@ void http2_send(struct http_exchange *exchange, const struct response *headers,
     bool was_empty = stream->base.send_queue.first == NULL;
 
     start_send_timer(stream);
-    http_send_queue_append(&stream->base.send_queue, chunk, len_bytes);
+    http_send_queue_pack(&stream->base.send_queue, chunk, len_bytes);
     if (!stream->response_started) {
         submit(stream, headers, -1, true);
     } else if (was_empty) {

@@ -5,6 +5,10 @@
 
 #include <h2o/memory.h>
 
+/* Size limits for the chunks that http_send_queue_pack() copies, and for those that it creates. */
+#define SMALL_CHUNK_BYTES  512
+#define PACKED_CHUNK_BYTES 8192
+
 struct http_chunk *http_chunk_create(size_t capacity_bytes)
 {
     struct http_chunk *chunk = h2o_mem_alloc(sizeof(*chunk) + capacity_bytes);
@@ -26,6 +30,31 @@ void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *ch
     queue->len_bytes += len_bytes;
     *queue->total_bytes += chunk->counted_bytes;
     *queue->connection_bytes += len_bytes;
+}
+
+void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes)
+{
+    struct http_chunk *last = queue->last;
+
+    if (queue->first == NULL || len_bytes > SMALL_CHUNK_BYTES) {
+        http_send_queue_append(queue, chunk, len_bytes);
+        return;
+    }
+    if (last->spare_bytes < len_bytes) {
+        /* Grow with the backlog, so that many streams with short queues waste little memory. */
+        const size_t wanted_bytes = 2 * (queue->len_bytes + len_bytes);
+
+        last = http_chunk_create(wanted_bytes < PACKED_CHUNK_BYTES ? wanted_bytes
+                                                                   : PACKED_CHUNK_BYTES);
+        last->spare_bytes = last->counted_bytes;
+        http_send_queue_append(queue, last, 0);
+    }
+    memcpy(last->buf + last->counted_bytes - last->spare_bytes, chunk->buf, len_bytes);
+    last->spare_bytes -= len_bytes;
+    last->len_bytes += len_bytes;
+    queue->len_bytes += len_bytes;
+    *queue->connection_bytes += len_bytes;
+    free(chunk);
 }
 
 void http_send_queue_add(struct http_send_queue *queue, const void *bytes, size_t len_bytes,

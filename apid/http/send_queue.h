@@ -15,6 +15,7 @@ struct http_chunk {
     const char *bytes; /* Start of the data that has not been sent yet. */
     size_t len_bytes;
     size_t counted_bytes;
+    size_t spare_bytes; /* Space after the data that http_send_queue_pack() may fill. */
     char buf[];
 };
 
@@ -33,6 +34,14 @@ struct http_chunk *http_chunk_create(size_t capacity_bytes);
 /* Appends a chunk whose buffer holds len_bytes of data. The queue takes ownership of the chunk. */
 void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *chunk,
                             size_t len_bytes);
+
+/*
+ * Like http_send_queue_append(), but may copy a small chunk to the end of the previous one. A burst
+ * of small messages then needs few allocations. The data of one call is never split between chunks.
+ * Do not use this function if a socket write can refer to a queued chunk.
+ */
+void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chunk,
+                          size_t len_bytes);
 
 /*
  * Appends len_bytes of data. The data is copied unless is_stable is true, in which case it must

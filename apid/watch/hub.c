@@ -16,7 +16,7 @@
 
 /*
  * Limit on the bytes of events that are sent in one event loop iteration. Each watch gets its own
- * encoded copy of an event, so one large event can produce hundreds of megabytes of output. Sending
+ * copy of an event, so one large event can produce hundreds of megabytes of output. Sending
  * it all in one iteration could make the supervisor consider apid hung.
  */
 #define SEND_BYTES_PER_ITERATION ((size_t)8 << 20)
@@ -372,6 +372,7 @@ static bool is_needed(const struct watch_hub *hub)
 static void go_idle(struct watch_hub *hub)
 {
     cancel_read(hub);
+    messages_free_spare(hub);
     hub->is_ready = false;
     hub->applied = 0;
 }
@@ -469,6 +470,7 @@ void watch_destroy(struct watch_hub *hub)
     if (hub == NULL) {
         return;
     }
+    messages_free_spare(hub);
     ms_hash_table_fini(&hub->by_key);
     ms_hash_table_fini(&hub->by_id);
     free(hub);

@@ -65,7 +65,9 @@ void event_release(struct watch_event *event)
 
 struct message *message_create(const struct watch *watch, enum message_kind kind, uint64_t revision)
 {
-    struct message *message = malloc(sizeof(*message));
+    struct watch_hub *hub = watch->stream->hub;
+    struct message *message =
+        hub->spare_count > 0 ? hub->spare_messages[--hub->spare_count] : malloc(sizeof(*message));
 
     if (message != NULL) {
         *message = (struct message){.stream = watch->stream,
@@ -93,7 +95,8 @@ static void unqueue(struct message *message)
     message->stream->hub->queued_bytes -= message->bytes;
 }
 
-void message_destroy(struct message *message)
+/* Like message_destroy(), but does not free the struct itself. */
+static void message_fini(struct message *message)
 {
     if (ms_queue_is_linked(&message->node)) {
         unqueue(message);
@@ -102,7 +105,31 @@ void message_destroy(struct message *message)
     if (message->capacity > 1) {
         free(message->events);
     }
+}
+
+void message_destroy(struct message *message)
+{
+    message_fini(message);
     free(message);
+}
+
+/* Destroys a message that has been sent, and may keep its memory for the next event.
+ */
+static void message_recycle(struct watch_hub *hub, struct message *message)
+{
+    message_fini(message);
+    if (hub->spare_count < SPARE_MESSAGES_MAX) {
+        hub->spare_messages[hub->spare_count++] = message;
+    } else {
+        free(message);
+    }
+}
+
+void messages_free_spare(struct watch_hub *hub)
+{
+    while (hub->spare_count > 0) {
+        free(hub->spare_messages[--hub->spare_count]);
+    }
 }
 
 int message_add(struct message *message, struct watch_event *event)
@@ -197,7 +224,7 @@ static void send_events(struct watch_hub *hub, const struct message *message)
         stream->calls->on_events(stream->ctx, &part);
         at += count;
     }
-    ms_metrics_add(hub->options.metrics, MS_METRIC_WATCH_EVENTS, message->count);
+    ms_metrics_add_unshared(hub->options.metrics, MS_METRIC_WATCH_EVENTS, message->count);
 }
 
 static void send_message(struct watch_hub *hub, const struct message *message)
@@ -255,7 +282,7 @@ bool messages_send_next(struct watch_hub *hub, size_t *sent_bytes)
     hub->sending = stream;
     send_message(hub, message);
     hub->sending = NULL;
-    message_destroy(message);
+    message_recycle(hub, message);
     return true;
 }
 

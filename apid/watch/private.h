@@ -42,6 +42,9 @@
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
+/* Number of sent messages whose memory is kept for reuse. An event needs one message per watch. */
+#define SPARE_MESSAGES_MAX 4096
+
 /* Number of unsynced watches that can read history concurrently. */
 #define READERS 8
 
@@ -192,6 +195,8 @@ struct watch_hub {
     /* Messages that are still being built, because more events of their revision may follow. */
     struct ms_queue open;
     struct ms_queue ready; /* Messages that are ready to send, in order. */
+    struct message *spare_messages[SPARE_MESSAGES_MAX];
+    size_t spare_count;
 
     struct reader readers[READERS];
     /*
@@ -341,6 +346,9 @@ struct message *message_create(const struct watch *watch, enum message_kind kind
 
 /* Removes a message from its queues, releases its events and frees it. */
 void message_destroy(struct message *message);
+
+/* Frees the memory that is kept for future messages. */
+void messages_free_spare(struct watch_hub *hub);
 
 /*
  * Appends an event to the message and takes a reference to the event. Returns MS_ENOMEM on failure.
