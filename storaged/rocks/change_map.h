@@ -21,6 +21,8 @@ struct rocks_change_item {
     struct ms_hash_node by_key;
     struct ms_queue_node by_age;
     uint64_t hash;
+    struct engine_rev
+        replaced; /* The version that this change replaced, or revision 0 if unknown. */
     struct engine_change change; /* The key and value of this change point into the `data` field. */
     uint8_t data[];
 };
