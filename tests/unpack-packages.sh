@@ -5,7 +5,8 @@
 # their packages would start a system service. apt verifies the download, and uses private package
 # lists so that root is not needed. A PACKAGE that ends in "?" is left out if this release lacks it.
 #
-#   --unstable       Takes the packages from Debian unstable, on the mirror that this machine uses.
+#   --unstable       Takes the packages from Debian unstable, on the mirror that this machine uses,
+#                    or on DEBIAN_MIRROR if that is set.
 #   --depends REGEX  Also unpacks the direct and indirect dependencies whose names match REGEX.
 set -euf
 unstable=false
@@ -40,7 +41,7 @@ fail() {
 private apt-get update || fail "the package lists"
 if $unstable; then
     # shellcheck disable=SC2016 # apt expands the variable
-    mirror=$(private apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
+    mirror=${DEBIAN_MIRROR:-$(private apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)}
     [ -n "$mirror" ] || fail "from Debian unstable, because no source is a Debian mirror"
     echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror unstable main" \
         >"$work/unstable.list"
@@ -49,6 +50,8 @@ Dir::Etc::SourceList "$work/unstable.list";
 Dir::Etc::SourceParts "-";
 Dir::State::Status "/dev/null";
 APT::Default-Release "";
+APT::Get::AllowUnauthenticated "false";
+Acquire::AllowInsecureRepositories "false";
 Acquire::Languages "none";
 END
     private apt-get update --error-on=any || fail "the package lists of Debian unstable"

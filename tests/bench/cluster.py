@@ -10,7 +10,7 @@ import threading
 import time
 
 from servers import ETCD, NODES, Cluster, Etcd, EtcdNode, MetastoreNode, free_port
-from single import KEYS, busy_wrk, wrk
+from single import KEYS, busy_wrk, create_keys, wrk
 
 FAILOVERS = 10
 CATCH_UP_CONNECTIONS = 16
@@ -31,8 +31,7 @@ def throughput(results, directory, args):
     try:
         for cluster in all_clusters:
             cluster.start("cluster")
-            leader = cluster.leader()
-            wrk(leader, leader.put, 64, max(1, args.seconds // 2))  # create the keys and warm up
+            create_keys(cluster, args)
         for _ in range(args.rounds):
             for cluster in all_clusters:
                 measure(results, cluster, args.seconds)

@@ -25,7 +25,7 @@ sys.dont_write_bytecode = True  # do not write __pycache__ into the source tree
 
 import comparison
 from report import Results, machine, number, print_columns
-from single import wrk
+from single import create_keys, wrk
 
 # The nodes are restarted periodically, because the layout of memory and files affects their speed.
 ROUNDS_PER_START = 6
@@ -40,7 +40,7 @@ def steal_ms():
 def rest(results, directory, args):
     with comparison.started(directory, args) as servers:
         for server in servers:
-            wrk(server, "put", 64, 3)  # create the keys and warm up
+            create_keys(server, args)
         for server in comparison.interleaved(servers, args.rounds):
             for kind in ("put", "get"):
                 rate, _, p99 = wrk(server, kind, 64, args.seconds)
@@ -84,6 +84,7 @@ def main():
     if not set(args.parts.split(",")) <= set(PARTS) or min(args.rounds, args.seconds, args.keys) < 1:
         parser.error("unknown part, or a number that is not positive")
     args.build = args.build or os.path.dirname(args.after)
+    args.sample_pages = 1
     args.contenders = {"before": (args.before, args.options), "after": (args.after, args.options)}
     print(f"{machine()}; {args.rounds} rounds", flush=True)
     results, rounds, first_steal_ms = Results(), args.rounds, steal_ms()

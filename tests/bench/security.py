@@ -5,7 +5,7 @@ import os
 import threading
 
 from servers import Metastore, running
-from single import wrk
+from single import create_keys, wrk
 
 ROLES = 100
 LOGINS_PER_MINUTE = 1000
@@ -62,7 +62,7 @@ def auth(results, directory, args):
     try:
         with running(servers):
             for server in servers:
-                wrk(server, "put", 64, 1)  # create the keys and warm up
+                create_keys(server, args)
             enable_authentication(secured)
             credentials = {"token": log_in(secured), "Basic": "Basic " + encode("bench:bench-password")}
             for _ in range(args.rounds):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from generators import cpu_ns_when_idle
+from generators import cpu_ns_when_idle, measure
 from servers import running
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -30,6 +30,11 @@ def wrk(server, kind, connections, seconds, authorization=None):
     if values["errors"] > 0:
         sys.exit(f"bench: {server.name}: {values['errors']} of {values['requests']} {kind} failed")
     return values["requests"] / (values["duration_us"] / 1e6), values["p50_us"], values["p99_us"]
+
+
+def create_keys(server, args):
+    """Writes the keys that wrk() uses, which are numbered from 1."""
+    measure(server, args, "fill", keys=KEYS + 1)
 
 
 def busy_wrk(results, metric, server, node, kind, seconds):
@@ -60,7 +65,7 @@ def throughput(results, servers, args):
     with running(servers) as active:
         for server in (metastore, etcd):
             if server is not None:
-                wrk(server, server.put, 64, max(1, args.seconds // 2))  # create the keys and warm up
+                create_keys(server, args)
         for _ in range(args.rounds):
             for server in active:
                 measure_server(results, server, args.seconds)
