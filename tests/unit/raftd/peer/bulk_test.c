@@ -52,6 +52,18 @@ Test(peer_bulk, heartbeat_overtakes_entries_with_tls)
     check_heartbeat_overtakes(true);
 }
 
+Test(peer_bulk, full_queue_still_takes_heartbeats_and_commit_updates)
+{
+    struct network *network = network_create(false, 2);
+    struct raft_message update = {.type = RAFT_MSG_APP, .from = 1, .to = 2, .term = 1};
+
+    cr_assert_eq(network_send_entry(network, 1, 2, PEERS_QUEUE_BYTES_MAX, 'x'), MS_OK);
+    cr_assert_eq(network_send_entry(network, 1, 2, 1, 'x'), MS_EFULL);
+    cr_assert_eq(network_send_heartbeat(network, 1, 2, 1), MS_OK);
+    cr_assert_eq(peers_send(network_node(network, 1)->peers, &update), MS_OK);
+    network_destroy(network);
+}
+
 Test(peer_bulk, compression_keeps_order_and_content_when_it_is_switched)
 {
     struct network *network = network_create(true, 2);
