@@ -4,10 +4,31 @@
 #include <sys/statvfs.h>
 
 #include "common/auth/state.h"
+#include "common/clock.h"
+#include "common/kv/standby.h"
 #include "storaged/apply/lease_table.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/node_private.h"
 #include "storaged/rocks/setup.h"
+
+static void publish_standby(struct ms_metrics *metrics, const struct ms_standby *standby)
+{
+    static const struct ms_standby_position none;
+    const bool is_active = standby->role == MS_STANDBY_ACTIVE;
+    const struct ms_standby_position *position = is_active ? &standby->position : &none;
+    const uint64_t now_ms = is_active ? ms_clock_wall_ms() : 0;
+
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_INCONSISTENT,
+                   (position->flags & MS_STANDBY_INCONSISTENT) != 0);
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_DIVERGED,
+                   (position->flags & MS_STANDBY_DIVERGED) != 0);
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_SOURCE_ID, position->source_id);
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_REVISION, position->revision);
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_LAG_REVISIONS, ms_standby_lag_revisions(position));
+    ms_metrics_set(metrics, MS_METRIC_STANDBY_LAG_SECONDS,
+                   now_ms > standby->synced_ms ? (now_ms - standby->synced_ms) / 1000 : 0);
+    ms_metrics_set(metrics, MS_METRIC_STANDBY, is_active);
+}
 
 void node_metrics_publish_store(struct store_node *node)
 {
@@ -21,6 +42,7 @@ void node_metrics_publish_store(struct store_node *node)
     }
     /* The supervisor expects this gauge to be at least as recent as the applied index. */
     ms_metrics_set(metrics, MS_METRIC_AUTH_ENABLED, apply_auth(node->parts.apply)->is_enabled);
+    publish_standby(metrics, apply_standby(node->parts.apply));
     ms_metrics_set(metrics, MS_METRIC_STORE_APPLIED, meta->applied);
     ms_metrics_set(metrics, MS_METRIC_STORE_REVISION, meta->revision);
     ms_metrics_set(metrics, MS_METRIC_STORE_COMPACTED, meta->compact_revision);

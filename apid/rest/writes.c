@@ -90,6 +90,9 @@ static void on_written(void *ctx, const struct store_result *result)
     case MS_RESULT_NO_SPACE:
         call_reject(call, API_ERROR_ALARM_NO_SPACE);
         break;
+    case MS_RESULT_STANDBY:
+        call_reject(call, API_ERROR_STANDBY);
+        break;
     case MS_RESULT_CORRUPT:
         call_reject(call, API_ERROR_ALARM_CORRUPT);
         break;

@@ -9,6 +9,7 @@
 
 #include "apid/store/private.h"
 #include "common/kv/auth_change.h"
+#include "common/kv/import.h"
 
 #define LEASE_TEXT_BYTES 17
 
@@ -49,6 +50,9 @@ static const char *error_of(uint32_t code)
         [MS_RESULT_NO_ROOT_USER] = "root user not found",
         [MS_RESULT_NO_ROOT_ROLE] = "root user lacks the root role",
         [MS_RESULT_AUTH_FULL] = "too many users and roles",
+        [MS_RESULT_STANDBY] = "the cluster is a standby",
+        [MS_RESULT_FENCED] = "the mirror is fenced",
+        [MS_RESULT_INCONSISTENT] = "the standby is inconsistent",
     };
 
     return code <= MS_RESULT_CODE_MAX && texts[code] != NULL ? texts[code] : "invalid request";
@@ -311,10 +315,21 @@ static void describe_grant(struct line *line, const struct ms_command *command,
     set_lease(line, lease.lease);
 }
 
+/* Returns true if a mirror only reads or reports its position, which it does all the time. */
+static bool is_mirror_report(const struct ms_command *command)
+{
+    const enum ms_mirror_action action =
+        ms_import_mirror_action(command->body, command->body_bytes);
+
+    return action == MS_MIRROR_READ || (action == MS_MIRROR_WRITE &&
+                                        !ms_import_grows_store(command->body, command->body_bytes));
+}
+
 /* Returns true for a command that is recorded only if it is denied. */
 static bool is_routine(const struct ms_command *command)
 {
     return command->kind == MS_COMMAND_LEASE_RENEW ||
+           (command->kind == MS_COMMAND_IMPORT && is_mirror_report(command)) ||
            (command->kind == MS_COMMAND_ALARM && command->alarm_action == MS_ALARM_GET);
 }
 

@@ -95,9 +95,12 @@ static bool grants_lease(const struct store_proposal *proposal)
  */
 static bool grows_store(const struct store_proposal *proposal)
 {
-    enum ms_command_kind kind = proposal->command.kind;
+    const struct ms_command *command = &proposal->command;
+    enum ms_command_kind kind = command->kind;
 
-    return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT || kind == MS_COMMAND_IMPORT ||
+    return kind == MS_COMMAND_PUT || kind == MS_COMMAND_LEASE_GRANT ||
+           (kind == MS_COMMAND_IMPORT &&
+            ms_import_grows_store(command->body, command->body_bytes)) ||
            (kind == MS_COMMAND_OP && has_put(proposal->op, 0));
 }
 

@@ -25,6 +25,13 @@ void ms_node_status_read_metrics(struct ms_node_status *node, const struct ms_me
     node->applied = GAUGE(STORE_APPLIED);
     node->snapshot_index = GAUGE(SNAPSHOT_INDEX);
     node->revision = GAUGE(STORE_REVISION);
+    node->is_standby = GAUGE(STANDBY) != 0;
+    node->is_standby_inconsistent = GAUGE(STANDBY_INCONSISTENT) != 0;
+    node->has_standby_diverged = GAUGE(STANDBY_DIVERGED) != 0;
+    node->standby_source_id = GAUGE(STANDBY_SOURCE_ID);
+    node->standby_revision = GAUGE(STANDBY_REVISION);
+    node->standby_lag_revisions = GAUGE(STANDBY_LAG_REVISIONS);
+    node->standby_lag_s = GAUGE(STANDBY_LAG_SECONDS);
 #undef GAUGE
 #define GAUGE(name) ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, MS_METRIC_BACKUP_##name)
     node->backup_interval_s = GAUGE(INTERVAL);

@@ -36,6 +36,13 @@ struct ms_node_status {
     uint64_t backup_time_s;
     uint64_t backup_size_bytes;
     uint64_t backup_failures;
+    bool is_standby;
+    bool is_standby_inconsistent;
+    bool has_standby_diverged;
+    uint64_t standby_source_id;
+    uint64_t standby_revision;
+    uint64_t standby_lag_revisions;
+    uint64_t standby_lag_s;
     raft_index snapshot_index;
     uint64_t revision;
 };

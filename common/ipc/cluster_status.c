@@ -292,6 +292,26 @@ static bool build_backup(const struct ms_node_status *node, struct v3_arena *are
     return true;
 }
 
+/* Returns false if out of memory. */
+static bool build_standby(const struct ms_node_status *node, struct v3_arena *arena,
+                          struct v3_node_status *out)
+{
+    if (!node->is_standby) {
+        return true;
+    }
+    out->standby = v3_arena_alloc(arena, sizeof(*out->standby));
+    if (out->standby == NULL) {
+        return false;
+    }
+    *out->standby = (struct v3_standby_status){.source_cluster_id = node->standby_source_id,
+                                               .source_revision = node->standby_revision,
+                                               .lag_revisions = node->standby_lag_revisions,
+                                               .lag_seconds = node->standby_lag_s,
+                                               .inconsistent = node->is_standby_inconsistent,
+                                               .diverged = node->has_standby_diverged};
+    return true;
+}
+
 int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *arena,
                             struct v3_cluster_status_response *out)
 {
@@ -310,7 +330,7 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
         return MS_ENOMEM;
     }
     build_node(node, out->node);
-    if (!build_backup(node, arena, out->node)) {
+    if (!build_backup(node, arena, out->node) || !build_standby(node, arena, out->node)) {
         return MS_ENOMEM;
     }
     if (!health.is_current && node->raft.role != MS_RAFT_NONE) {

@@ -1,6 +1,18 @@
 #include "common/kv/command_version.h"
 
 #include "common/kv/auth_change.h"
+#include "common/kv/import.h"
+
+static uint32_t version_of_import(const struct ms_command *command)
+{
+    const enum ms_mirror_action action =
+        ms_import_mirror_action(command->body, command->body_bytes);
+
+    if (action == MS_MIRROR_NONE) {
+        return MS_CLUSTER_VERSION_2;
+    }
+    return action <= MS_MIRROR_ACTION_MAX ? MS_CLUSTER_VERSION_3 : MS_COMMAND_VERSION_UNKNOWN;
+}
 
 static uint32_t version_of_kind(const struct ms_command *command, struct ms_op_tree *scratch)
 {
@@ -25,8 +37,9 @@ static uint32_t version_of_kind(const struct ms_command *command, struct ms_op_t
     case MS_COMMAND_CLUSTER_VERSION:
         return MS_CLUSTER_VERSION_1;
     case MS_COMMAND_STATE_CHECK:
-    case MS_COMMAND_IMPORT:
         return MS_CLUSTER_VERSION_2;
+    case MS_COMMAND_IMPORT:
+        return version_of_import(command);
     case MS_COMMAND_AUTH:
         return ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK
                    ? MS_CLUSTER_VERSION_2

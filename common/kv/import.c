@@ -6,12 +6,72 @@
 #include "common/kv/op.h"
 #include "common/le.h"
 
+#define OFFSET_ACTION 7
+#define FLOOR_MASK    ((UINT64_C(1) << 8 * OFFSET_ACTION) - 1)
+
+static size_t auth_change_bytes(const struct ms_import_mirror *mirror)
+{
+    return mirror->action == MS_MIRROR_AUTH ? ms_auth_change_encoded_bytes(&mirror->auth_change)
+                                            : 0;
+}
+
+size_t ms_import_header_bytes(const struct ms_import *import)
+{
+    const struct ms_import_mirror *mirror = &import->mirror;
+    uint8_t position[MS_STANDBY_POSITION_BYTES_MAX];
+
+    if (mirror->action == MS_MIRROR_NONE) {
+        return MS_IMPORT_HEADER_BYTES;
+    }
+    return MS_IMPORT_HEADER_BYTES + MS_IMPORT_MIRROR_BYTES +
+           ms_standby_position_encode(&mirror->position, position) + auth_change_bytes(mirror);
+}
+
+enum ms_mirror_action ms_import_mirror_action(const uint8_t *data, size_t len_bytes)
+{
+    return len_bytes > OFFSET_ACTION ? (enum ms_mirror_action)data[OFFSET_ACTION] : MS_MIRROR_NONE;
+}
+
+static bool has_items(enum ms_mirror_action action)
+{
+    return action == MS_MIRROR_NONE || action == MS_MIRROR_WRITE || action == MS_MIRROR_STAGE;
+}
+
+bool ms_import_grows_store(const uint8_t *data, size_t len_bytes)
+{
+    const enum ms_mirror_action action = ms_import_mirror_action(data, len_bytes);
+
+    /* A write without items only moves the position, which lets a full standby report its lag. */
+    if (action == MS_MIRROR_WRITE && len_bytes >= MS_IMPORT_HEADER_BYTES) {
+        return ms_le_get_u32(data + 8) != 0 || ms_le_get_u32(data + 12) != 0;
+    }
+    return has_items(action);
+}
+
+static uint8_t *put_mirror(const struct ms_import_mirror *mirror, uint8_t *dst)
+{
+    uint8_t *position = dst + MS_IMPORT_MIRROR_BYTES;
+    const size_t position_bytes = ms_standby_position_encode(&mirror->position, position);
+
+    ms_le_put_u64(dst, mirror->epoch);
+    ms_le_put_u64(dst + 8, mirror->time_ms);
+    ms_le_put_u32(dst + 16, mirror->part);
+    ms_le_put_u16(dst + 20, (uint16_t)position_bytes);
+    ms_le_put_u16(dst + 22, (uint16_t)auth_change_bytes(mirror));
+    if (mirror->action == MS_MIRROR_AUTH) {
+        ms_auth_change_encode(&mirror->auth_change, position + position_bytes);
+    }
+    return position + position_bytes + auth_change_bytes(mirror);
+}
+
 uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst)
 {
     ms_le_put_u64(dst, import->floor);
+    dst[OFFSET_ACTION] = (uint8_t)import->mirror.action;
     ms_le_put_u32(dst + 8, import->key_count);
     ms_le_put_u32(dst + 12, import->lease_count);
-    return dst + MS_IMPORT_HEADER_BYTES;
+    dst += MS_IMPORT_HEADER_BYTES;
+    return import->mirror.action != MS_MIRROR_NONE ? put_mirror(&import->mirror, dst) : dst;
 }
 
 uint8_t *ms_import_put_key(const struct ms_kv *kv, uint8_t *dst)
@@ -129,15 +189,59 @@ static enum ms_result_code check_leases(struct ms_import import, const uint8_t *
     return MS_RESULT_OK;
 }
 
+/* Decodes the mirror section at import->next, and moves import->next past it. */
+static bool decode_mirror(struct ms_import *import, const uint8_t *end)
+{
+    struct ms_import_mirror *mirror = &import->mirror;
+    const uint8_t *at = import->next;
+    size_t position_bytes;
+    size_t change_bytes;
+
+    if (mirror->action > MS_MIRROR_ACTION_MAX || end - at < MS_IMPORT_MIRROR_BYTES) {
+        return false;
+    }
+    mirror->epoch = ms_le_get_u64(at);
+    mirror->time_ms = ms_le_get_u64(at + 8);
+    mirror->part = ms_le_get_u32(at + 16);
+    position_bytes = ms_le_get_u16(at + 20);
+    change_bytes = ms_le_get_u16(at + 22);
+    at += MS_IMPORT_MIRROR_BYTES;
+    if ((size_t)(end - at) < position_bytes + change_bytes ||
+        !ms_standby_position_decode(at, position_bytes, &mirror->position)) {
+        return false;
+    }
+    at += position_bytes;
+    import->next = at + change_bytes;
+    return mirror->action == MS_MIRROR_AUTH
+               ? ms_auth_change_decode(at, change_bytes, &mirror->auth_change) == MS_OK
+               : change_bytes == 0;
+}
+
+static bool suits_action(const struct ms_import *import)
+{
+    const struct ms_import_mirror *mirror = &import->mirror;
+    const bool needs_keys = mirror->action == MS_MIRROR_STAGE || mirror->part > 0;
+
+    return mirror->time_ms <= MS_IMPORT_TIME_MS_MAX && (!needs_keys || import->key_count > 0) &&
+           (has_items(mirror->action) || (import->key_count == 0 && import->lease_count == 0)) &&
+           (mirror->action != MS_MIRROR_ATTACH || mirror->position.source_id != 0);
+}
+
 enum ms_result_code ms_import_decode(const uint8_t *data, size_t len_bytes, struct ms_import *out)
 {
-    if (len_bytes < MS_IMPORT_HEADER_BYTES || ms_le_get_u64(data) > MS_IMPORT_NUMBER_MAX) {
+    if (len_bytes < MS_IMPORT_HEADER_BYTES ||
+        (ms_le_get_u64(data) & FLOOR_MASK) > MS_IMPORT_NUMBER_MAX) {
         return MS_RESULT_INVALID;
     }
-    *out = (struct ms_import){.floor = ms_le_get_u64(data),
+    *out = (struct ms_import){.floor = ms_le_get_u64(data) & FLOOR_MASK,
                               .key_count = ms_le_get_u32(data + 8),
                               .lease_count = ms_le_get_u32(data + 12),
-                              .next = data + MS_IMPORT_HEADER_BYTES};
+                              .next = data + MS_IMPORT_HEADER_BYTES,
+                              .mirror.action = ms_import_mirror_action(data, len_bytes)};
+    if (out->mirror.action != MS_MIRROR_NONE &&
+        (!decode_mirror(out, data + len_bytes) || !suits_action(out))) {
+        return MS_RESULT_INVALID;
+    }
     if (out->key_count > MS_IMPORT_ITEMS_MAX || out->lease_count > MS_IMPORT_ITEMS_MAX) {
         return MS_RESULT_TOO_MANY_OPS;
     }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/kv/command.h"
+#include "common/kv/import.h"
 #include "common/kv/op.h"
 
 static bool has_put(const struct ms_command *command)
@@ -26,6 +27,7 @@ bool ms_command_grows_store(const uint8_t *data, size_t len_bytes)
 
     return ms_command_decode(data, len_bytes, &command) != MS_OK ||
            command.kind == MS_COMMAND_PUT || command.kind == MS_COMMAND_LEASE_GRANT ||
-           command.kind == MS_COMMAND_IMPORT ||
+           (command.kind == MS_COMMAND_IMPORT &&
+            ms_import_grows_store(command.body, command.body_bytes)) ||
            (command.kind == MS_COMMAND_OP && has_put(&command));
 }

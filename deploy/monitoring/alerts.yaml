@@ -261,6 +261,28 @@ groups:
           description: "No member of job {{ $labels.job }} has written a backup for two intervals."
           runbook_url: deploy/docs/troubleshooting.md#backups-fail
 
+  - name: metastore-standby
+    rules:
+      - alert: MetastoreStandbyLagging
+        expr: |
+          min by (job, namespace) (metastore_standby_lag_seconds) > 60
+            unless max by (job, namespace) (metastore_standby_inconsistent) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The standby lacks recent writes.
+          description: "The standby in job {{ $labels.job }} is {{ $value }} seconds behind its source."
+          runbook_url: deploy/docs/troubleshooting.md#the-standby-is-behind
+
+      - alert: MetastoreStandbyInconsistent
+        expr: max by (job, namespace) (metastore_standby_inconsistent) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The standby cannot be promoted.
+          description: "The standby in job {{ $labels.job }} has an incomplete copy of its source."
+          runbook_url: deploy/docs/troubleshooting.md#the-standby-is-behind
+
   - name: metastore-configuration
     rules:
       - alert: MetastoreCertificateExpiring

@@ -403,6 +403,38 @@ tests:
         eval_time: 90m
         exp_samples: []
 
+  - name: a mirror dies after an idle period
+    interval: 1m
+    input_series:
+      - series: 'metastore_standby_lag_seconds{job="db", instance="a"}'
+        values: 1x20 60+60x20
+      - series: 'metastore_standby_inconsistent{job="db", instance="a"}'
+        values: 0x41
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MetastoreStandbyLagging"}', value: 1}
+
+  - name: the first copy to a standby does not finish
+    interval: 1m
+    input_series:
+      - series: 'metastore_standby_lag_seconds{job="db", instance="a"}'
+        values: 0+60x20
+      - series: 'metastore_standby_inconsistent{job="db", instance="a"}'
+        values: 1x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MetastoreStandbyInconsistent"}', value: 1}
+
   - name: a certificate nears its expiry, and its replacement is unusable
     interval: 1m
     input_series:

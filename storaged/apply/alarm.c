@@ -223,8 +223,10 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     switch (step->command->kind) {
     case MS_COMMAND_PUT:
     case MS_COMMAND_LEASE_GRANT:
-    case MS_COMMAND_IMPORT:
         grows_store = true;
+        break;
+    case MS_COMMAND_IMPORT:
+        grows_store = ms_import_grows_store(step->command->body, step->command->body_bytes);
         break;
     case MS_COMMAND_OP:
         /*

@@ -84,17 +84,23 @@ void apply_auth_estimate(const struct apply_step *step, struct engine_batch_size
         .bytes = MS_AUTH_HEADER_BYTES};
 }
 
-int apply_auth_command(struct apply_step *step)
+int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change)
 {
     const struct ms_auth_records records = {
         .put = put_record, .remove = remove_record, .ctx = step};
-    const struct ms_auth_change change = change_of(step);
     enum ms_result_code code;
-    const int rc = ms_auth_apply(&step->apply->auth, &change, step->index, &records, &code);
+    const int rc = ms_auth_apply(&step->apply->auth, change, step->index, &records, &code);
 
     step->outcome.code = code;
     return rc == MS_ENOMEM ? ms_err_set(step->err, rc, 0, "out of memory changing a user or role")
                            : rc;
+}
+
+int apply_auth_command(struct apply_step *step)
+{
+    const struct ms_auth_change change = change_of(step);
+
+    return apply_auth_change(step, &change);
 }
 
 /* ---- authorization ---- */

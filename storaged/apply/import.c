@@ -36,22 +36,41 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
     return count > LEASES_MAX ? MS_RESULT_TOO_MANY_LEASES : MS_RESULT_OK;
 }
 
-void apply_import_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
+/*
+ * A key's version can only grow while the key exists. When a mirror overwrites outdated keys, it
+ * keeps their versions exact by first deleting those whose version is too high.
+ */
+static bool recreates_keys(const struct ms_import_mirror *mirror)
+{
+    return mirror->action == MS_MIRROR_WRITE && mirror->part == 0 &&
+           (mirror->position.flags & MS_STANDBY_COPYING_KEYS) != 0;
+}
+
+int apply_import_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
 {
     const struct ms_command *command = step->command;
     struct ms_import import;
+    size_t changes;
+    int rc;
 
     step->outcome.code = ms_import_decode(command->body, command->body_bytes, &import);
-    if (step->outcome.code == MS_RESULT_OK) {
-        step->outcome.code = check_leases(step->apply->lease_table, import);
-        /*
-         * Besides writing a key, the import may detach it from its old lease, end that lease, and
-         * attach the key to another lease. The attachment record holds a second copy of the key.
-         */
-        *batch_size = (struct engine_batch_size){
-            .operations = 4 * (size_t)import.key_count + import.lease_count,
-            .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX)};
+    if (step->outcome.code != MS_RESULT_OK) {
+        return MS_OK;
     }
+    changes = recreates_keys(&import.mirror) ? 2 : 1;
+    /*
+     * Besides writing a key, the import may detach it from its old lease, end that lease, and
+     * attach the key to another lease. The attachment record holds a second copy of the key.
+     */
+    *batch_size = (struct engine_batch_size){
+        .operations = (3 + changes) * import.key_count + import.lease_count,
+        .bytes = changes * MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
+        .touches_keys_once = changes == 1};
+    rc = apply_standby_estimate(step, &import, batch_size);
+    if (rc == MS_OK && step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = check_leases(step->apply->lease_table, import);
+    }
+    return rc;
 }
 
 static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t *sub)
@@ -105,33 +124,87 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
                                     : rc;
 }
 
-int apply_import(struct apply_step *step)
+int apply_import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
 {
-    struct ms_store_meta *meta = step->meta;
-    struct ms_import import;
-    uint32_t sub = 0;
     int rc = MS_OK;
 
-    /* cannot fail: apply_import_estimate() has validated the batch */
-    (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
-    if (meta->compact_revision < import.floor) {
-        meta->revision = MAX(meta->revision, import.floor);
-        meta->compact_revision = import.floor;
-        history_size_drop(&step->apply->history_size, import.floor);
-    }
-    for (uint32_t i = 0; rc == MS_OK && i < import.lease_count; i++) {
-        const struct ms_import_lease lease = ms_import_next_lease(&import);
-
-        rc = import_lease(step, &lease);
-    }
     for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
         const struct ms_kv kv = ms_import_next_key(&import);
 
-        rc = import_key(step, &kv, &sub);
-    }
-    if (rc == MS_OK && sub > 0) {
-        meta->revision++;
-        step->outcome.flags |= OUTCOME_WROTE;
+        rc = import_key(step, &kv, sub);
     }
     return rc;
+}
+
+static void end_revision(struct apply_step *step, uint32_t change_count)
+{
+    if (change_count > 0) {
+        step->meta->revision++;
+        step->outcome.flags |= OUTCOME_WROTE;
+    }
+}
+
+static int delete_higher_versions(struct apply_step *step, struct ms_import import)
+{
+    uint32_t sub = 0;
+    int rc = MS_OK;
+
+    for (uint32_t i = 0; rc == MS_OK && i < import.key_count; i++) {
+        const struct ms_kv kv = ms_import_next_key(&import);
+        const struct ms_kv deletion = {.key = kv.key, .key_bytes = kv.key_bytes};
+        struct ms_kv old;
+
+        rc = engine_find(step->apply->engine, kv.key, kv.key_bytes, &old, step->err);
+        if (rc == MS_ENOENT) {
+            rc = MS_OK;
+        } else if (rc == MS_OK && kv.version != 0 && kv.version <= old.version) {
+            rc = import_key(step, &deletion, &sub);
+        }
+    }
+    end_revision(step, sub);
+    return rc;
+}
+
+void apply_import_raise(struct apply_step *step, uint64_t floor)
+{
+    struct ms_store_meta *meta = step->meta;
+
+    if (meta->compact_revision < floor) {
+        meta->revision = MAX(meta->revision, floor);
+        meta->compact_revision = floor;
+        history_size_drop(&step->apply->history_size, floor);
+    }
+}
+
+int apply_import_batch(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_import leases = *import;
+    uint32_t sub = 0;
+    int rc = MS_OK;
+
+    apply_import_raise(step, import->floor);
+    for (uint32_t i = 0; rc == MS_OK && i < leases.lease_count; i++) {
+        const struct ms_import_lease lease = ms_import_next_lease(&leases);
+
+        rc = import_lease(step, &lease);
+    }
+    if (rc == MS_OK) {
+        rc = recreates_keys(&import->mirror) ? delete_higher_versions(step, *import)
+                                             : apply_standby_write_staged(step, &sub);
+    }
+    if (rc == MS_OK) {
+        rc = apply_import_keys(step, *import, &sub);
+    }
+    end_revision(step, sub);
+    return rc;
+}
+
+int apply_import(struct apply_step *step)
+{
+    struct ms_import import;
+
+    /* cannot fail: apply_import_estimate() has validated the batch */
+    (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
+    return import.mirror.action == MS_MIRROR_NONE ? apply_import_batch(step, &import)
+                                                  : apply_standby_action(step, &import);
 }

@@ -76,6 +76,19 @@ bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *b
     return is_time_based(term) && term > backup->applied_term && term * per_term > backup->revision;
 }
 
+uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *promotion)
+{
+    const uint64_t per_ms = promotion->revision < REVISION_BUMP_SHORT_END
+                                ? REVISION_BUMP_PER_TERM
+                                : REVISION_BUMP_LONG_PER_TERM;
+    const uint64_t unknown_ms = promotion->wall_ms - MIN(promotion->wall_ms, promotion->synced_ms);
+    const uint64_t by_clock = revision_bump_first_term(promotion->wall_ms, 0) * per_ms;
+    const uint64_t by_source = promotion->revision + unknown_ms * per_ms;
+    const uint64_t estimate = MIN(MAX(by_clock, by_source), MS_IMPORT_NUMBER_MAX);
+
+    return MAX(estimate, MAX(promotion->revision, promotion->min_revision)) + 1;
+}
+
 static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                 size_t value_bytes, struct ms_err *err)
 {

@@ -83,6 +83,20 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 
+struct revision_bump_promotion {
+    uint64_t revision;     /* the standby's revision, which is above the source's at synced_ms */
+    uint64_t min_revision; /* value of `mirror promote --min-revision`, or 0 */
+    uint64_t synced_ms;
+    uint64_t wall_ms; /* the time of the promotion, at most MS_IMPORT_TIME_MS_MAX */
+};
+
+/*
+ * Returns the revision at which a promoted standby continues. It exceeds the revisions that the
+ * source can have used since synced_ms, under the same assumption about the write rate as a
+ * restore. It also exceeds those of a source that has itself been restored in the meantime.
+ */
+uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *promotion);
+
 /*
  * Encodes the value of ENGINE_RECORD_RESTORED, the metadata record that marks a state as just
  * restored from a backup.

@@ -1,6 +1,7 @@
 /*
- * Records changes of the alarms and of the cluster version in the event history (common/event.h).
- * Events are not part of the replicated state, and never affect the result of an entry.
+ * Records changes of the alarms, the cluster version and the standby role in the event history
+ * (common/event.h). Events are not part of the replicated state, and never affect the result of an
+ * entry.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -85,5 +86,23 @@ void apply_events_on_version(const struct apply_step *step)
     if (is_recorded(step)) {
         ms_event_record(&event, "the cluster version was raised to %" PRIu32,
                         step->apply->cluster_version);
+    }
+}
+
+void apply_events_on_standby(const struct apply_step *step)
+{
+    const struct ms_standby *standby = &step->apply->standby;
+    const struct ms_node_event demoted = {
+        .kind = MS_EVENT_STANDBY, .cause = "demoted", .index = step->index};
+    const struct ms_node_event promoted = {
+        .kind = MS_EVENT_STANDBY, .cause = "promoted", .index = step->index};
+
+    if (is_recorded(step) && standby->role == MS_STANDBY_ACTIVE) {
+        ms_event_record(&demoted, "the cluster became a standby, and rejects writes");
+    } else if (is_recorded(step)) {
+        ms_event_record(&promoted,
+                        "the standby was promoted at revision %" PRIu64 " of its source, and "
+                        "continues at revision %" PRIu64,
+                        standby->position.revision, step->meta->revision);
     }
 }

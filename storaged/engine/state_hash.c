@@ -81,7 +81,8 @@ static bool is_hashed(uint8_t tag)
 {
     return tag == ENGINE_RECORD_LEASE || tag == ENGINE_RECORD_ATTACHED ||
            tag == ENGINE_RECORD_ALARMS || tag == ENGINE_RECORD_SESSION ||
-           tag == ENGINE_RECORD_BODY || tag == ENGINE_RECORD_AUTH;
+           tag == ENGINE_RECORD_BODY || tag == ENGINE_RECORD_AUTH || tag == ENGINE_RECORD_STANDBY ||
+           tag == ENGINE_RECORD_STAGED;
 }
 
 static int on_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,

@@ -111,7 +111,7 @@ const struct ctl_command ctl_commands[] = {
      "print keys, values and leases as JSON lines",
      .run_data = ctl_export},
     {{"import", NULL, 0, 1, "import [FILE | --from URLS]",
-      .options = OPTIONS_DATA | OPTIONS_MIRROR | OPTION(UNCHECKED)},
+      .options = OPTIONS_DATA | OPTIONS_MIGRATE | OPTION(UNCHECKED)},
      "load an export, or migrate from a running etcd",
      "An export is checked first. Nothing is written if it is invalid or incomplete.\n\n"
      "With --from, copies all keys, leases, users and roles, then follows the source's\n"
@@ -121,6 +121,29 @@ const struct ctl_command ctl_commands[] = {
      "target's revision moves above the source's, and its history is compacted.\n"
      "  metastorectl import --from http://etcd1:2379,http://etcd2:2379\n",
      .run_data = ctl_import},
+    {{"mirror", "promote", 0, 0, "mirror promote",
+      .options = OPTIONS_DATA | OPTION(FORCE) | OPTION(MIN_REVISION)},
+     "make a standby writable, and fence its mirror",
+     "Promotion does not contact the source. The revision jumps above the source's,\n"
+     "the history is compacted, and all leases start their TTL. Exits with status 4\n"
+     "if a copy is incomplete.\n",
+     .run_data = ctl_mirror_promote},
+    {{"mirror", "demote", 0, 0, "mirror demote", .options = OPTIONS_DATA},
+     "make a cluster a read-only standby without a source",
+     "After a demotion, a mirror from any source may overwrite the cluster's data.\n"
+     "Until then, promote undoes the demotion.\n",
+     .run_data = ctl_mirror_demote},
+    /* A row without a subcommand matches any operand, so it must follow its siblings. */
+    {{"mirror", NULL, 0, 0, "mirror --from URLS",
+      .options = OPTIONS_DATA | OPTIONS_SOURCE | OPTION(ONCE) | OPTION(INTERVAL)},
+     "copy another cluster to a standby continuously",
+     "With --from, the cluster at --endpoints becomes a read-only standby. It must be\n"
+     "empty, demoted, or a standby of this source. The mirror resumes at the position\n"
+     "that the standby has stored, retries outages, and stops on SIGINT or SIGTERM.\n"
+     "With --once, it exits when it has caught up. It exits with status 4 if it is\n"
+     "fenced, or if the standby does not belong to the source.\n"
+     "  metastorectl mirror --from db1:9121,db2:9121 -e dr1:9121,dr2:9121\n",
+     .run_data = ctl_mirror},
     {{"user", "add", 1, 1, "user add NAME[:PASSWORD]", PASSWORD_OPTIONS | OPTION(NO_PASSWORD),
       .takes_new_user = true},
      "create a user",
@@ -198,7 +221,7 @@ const struct ctl_command ctl_commands[] = {
      "newest events. TIME is a duration before now (10m, 2h, 7d), a time of today\n"
      "(10:04) or a date and time (2026-11-21T10:04), in UTC unless it has an offset.\n"
      "The kinds are election, node, worker, slow_fsync, write_stall, membership,\n"
-     "alarm, quarantine, cluster_version and backup.\n"
+     "alarm, quarantine, cluster_version, backup and standby.\n"
      "  metastorectl events --kind election --since 10:00 --until 10:10\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},

@@ -22,6 +22,7 @@ const KINDS = {
     quarantine: 'Quarantine',
     cluster_version: 'Cluster version',
     backup: 'Backup',
+    standby: 'Standby',
 };
 const TONES = {warning: 'warn', error: 'bad'};
 

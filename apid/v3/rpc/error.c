@@ -170,6 +170,12 @@ enum v3_error v3_error_of_result(uint32_t code)
         return V3_ERROR_BAD_AUTH_CHANGE;
     case MS_RESULT_AUTH_FULL:
         return V3_ERROR_AUTH_FULL;
+    case MS_RESULT_STANDBY:
+        return V3_ERROR_STANDBY;
+    case MS_RESULT_FENCED:
+        return V3_ERROR_FENCED;
+    case MS_RESULT_INCONSISTENT:
+        return V3_ERROR_INCONSISTENT;
     case MS_RESULT_NOT_FOUND:
     case MS_RESULT_CONDITION_FAILED:
     case MS_RESULT_INVALID:

@@ -52,6 +52,10 @@ enum v3_code {
     X(FUTURE_REVISION, OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision")   \
     X(NO_SPACE, RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")                   \
     X(CORRUPT, DATA_LOSS, "etcdserver: corrupt cluster")                                           \
+    X(STANDBY, FAILED_PRECONDITION, \
+      "etcdserver: the cluster is a read-only standby; write to its source, or promote it") \
+    X(FENCED, FAILED_PRECONDITION, "etcdserver: the mirror is fenced") \
+    X(INCONSISTENT, FAILED_PRECONDITION, "etcdserver: the standby is inconsistent") \
     X(NO_LEASE, NOT_FOUND, "etcdserver: requested lease not found")                                \
     X(LEASE_EXISTS, FAILED_PRECONDITION, "etcdserver: lease already exists")                       \
     X(LEASE_TTL, OUT_OF_RANGE, "etcdserver: too large lease TTL")                                  \

@@ -23,8 +23,9 @@
  */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
-/* An Import request may exceed the size limit by this much, so that it fits whatever a Put fits. */
+/* These requests may exceed the size limit by this much, so that they fit whatever a Put fits. */
 #define IMPORT_SLACK_BYTES 64
+#define MIRROR_SLACK_BYTES 512
 
 /* A stream's requests are not processed while its unsent responses exceed this size. */
 #define UNREAD_BYTES_MAX ((size_t)4 << 20)
@@ -105,8 +106,10 @@ static void serve(struct rpc *rpc)
  */
 static bool is_too_large(const struct rpc *rpc, size_t len_bytes)
 {
-    const size_t max_bytes =
-        rpc->v3->request_max + (rpc->reply.call->id == V3_CALL_IMPORT ? IMPORT_SLACK_BYTES : 0);
+    const enum v3_call_id id = rpc->reply.call->id;
+    const size_t max_bytes = rpc->v3->request_max +
+                             (id == V3_CALL_IMPORT ? IMPORT_SLACK_BYTES : 0) +
+                             (id == V3_CALL_MIRROR ? MIRROR_SLACK_BYTES : 0);
 
     return len_bytes > max_bytes &&
            v3_proto.max_encoded_bytes(rpc->reply.call->request, rpc->request) > max_bytes;

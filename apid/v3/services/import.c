@@ -1,18 +1,79 @@
 /*
- * The Import call, with which `metastorectl import --from` writes the keys and leases of another
- * store. etcd has no such call. common/kv/import.h describes its effect.
+ * The Migration service, with which `metastorectl import --from` and `metastorectl mirror` write
+ * the keys and leases of another store. etcd has no such service. common/kv/import.h describes the
+ * effects. Promote and Demote are separate calls so that the audit log names them.
  */
 #include "common/kv/import.h"
 
 #include "apid/v3/services/services.h"
+#include "common/auth/password.h"
+#include "common/clock.h"
 
 _Static_assert((int)V3_IMPORT_GRANT == MS_IMPORT_GRANT && (int)V3_IMPORT_RENEW == MS_IMPORT_RENEW &&
                    (int)V3_IMPORT_REMOVE == MS_IMPORT_REMOVE,
                "the API and the Raft log use the same numbers");
 
-static size_t encoded_bytes(const struct v3_import_request *request)
+static enum v3_call_id call_of(uint32_t action)
 {
-    size_t bytes = MS_IMPORT_HEADER_BYTES + request->leases.count * MS_IMPORT_LEASE_BYTES;
+    if (action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE) {
+        return V3_CALL_PROMOTE_STANDBY;
+    }
+    if (action == MS_MIRROR_DEMOTE) {
+        return V3_CALL_DEMOTE_CLUSTER;
+    }
+    return action == MS_MIRROR_NONE ? V3_CALL_IMPORT : V3_CALL_MIRROR;
+}
+
+/* Times come from this member's clock, so that the lag does not depend on the mirror's clock. */
+static uint64_t time_of(const struct v3_import_mirror *mirror)
+{
+    const uint64_t now_ms = ms_clock_wall_ms();
+
+    if (mirror->action != MS_MIRROR_WRITE) {
+        return now_ms;
+    }
+    return mirror->has_lag && mirror->lag_ms < now_ms ? now_ms - mirror->lag_ms : 0;
+}
+
+static bool read_auth_change(struct v3_span encoded, struct ms_auth_change *out)
+{
+    if (ms_auth_change_decode(encoded.data, encoded.len_bytes, out) != MS_OK) {
+        return false;
+    }
+    return (out->action != MS_AUTH_ADD_USER && out->action != MS_AUTH_CHANGE_PASSWORD) ||
+           out->argument.len_bytes == 0 || ms_password_hash_is_supported(out->argument);
+}
+
+/* Converts everything except the keys and leases. Returns false if the request is invalid. */
+static bool read_header(const struct rpc *rpc, struct ms_import *out)
+{
+    const struct v3_import_request *request = rpc->request;
+    const struct v3_import_mirror *mirror = request->mirror;
+    const uint32_t action = mirror != NULL ? mirror->action : MS_MIRROR_NONE;
+
+    *out = (struct ms_import){.floor = request->floor,
+                              .key_count = (uint32_t)request->kvs.count,
+                              .lease_count = (uint32_t)request->leases.count};
+    if (request->floor > MS_IMPORT_NUMBER_MAX || action > MS_MIRROR_ACTION_MAX ||
+        call_of(action) != rpc->reply.call->id) {
+        return false;
+    }
+    if (action == MS_MIRROR_NONE) {
+        return true;
+    }
+    out->mirror = (struct ms_import_mirror){.action = (enum ms_mirror_action)action,
+                                            .epoch = mirror->epoch,
+                                            .time_ms = time_of(mirror),
+                                            .part = mirror->part};
+    return ms_standby_position_decode(mirror->position.data, mirror->position.len_bytes,
+                                      &out->mirror.position) &&
+           (action != MS_MIRROR_AUTH ||
+            read_auth_change(mirror->auth_change, &out->mirror.auth_change));
+}
+
+static size_t encoded_bytes(const struct v3_import_request *request, const struct ms_import *header)
+{
+    size_t bytes = ms_import_header_bytes(header) + request->leases.count * MS_IMPORT_LEASE_BYTES;
 
     for (size_t i = 0; i < request->kvs.count; i++) {
         const struct v3_key_value *kv = &request->kvs.items[i];
@@ -22,14 +83,11 @@ static size_t encoded_bytes(const struct v3_import_request *request)
     return bytes;
 }
 
-static void encode(const struct rpc *rpc, uint8_t *dst)
+static void encode(const struct rpc *rpc, const struct ms_import *header, uint8_t *dst)
 {
     const struct v3_import_request *request = rpc->request;
-    const struct ms_import import = {.floor = request->floor,
-                                     .key_count = (uint32_t)request->kvs.count,
-                                     .lease_count = (uint32_t)request->leases.count};
 
-    dst = ms_import_put_header(&import, dst);
+    dst = ms_import_put_header(header, dst);
     for (size_t i = 0; i < request->kvs.count; i++) {
         const struct v3_key_value *kv = &request->kvs.items[i];
 
@@ -57,21 +115,27 @@ static void encode(const struct rpc *rpc, uint8_t *dst)
 
 static void on_imported(struct rpc *rpc, const struct store_result *result)
 {
-    rpc_respond(rpc, &(struct v3_import_response){.header = rpc_header(rpc, result->revision)});
+    rpc_respond(rpc, &(struct v3_import_response){.header = rpc_header(rpc, result->revision),
+                                                  .standby = {result->body, result->body_bytes}});
 }
 
 void v3_import(struct rpc *rpc)
 {
-    struct ms_command command = {.kind = MS_COMMAND_IMPORT,
-                                 .body_bytes = encoded_bytes(rpc->request)};
-    uint8_t *body = rpc_alloc_state(rpc, command.body_bytes);
+    struct ms_command command = {.kind = MS_COMMAND_IMPORT};
     struct ms_import import;
     enum ms_result_code code;
+    uint8_t *body;
 
+    if (!read_header(rpc, &import)) {
+        rpc_reject(rpc, V3_ERROR_BAD_IMPORT);
+        return;
+    }
+    command.body_bytes = encoded_bytes(rpc->request, &import);
+    body = rpc_alloc_state(rpc, command.body_bytes);
     if (body == NULL) {
         return;
     }
-    encode(rpc, body);
+    encode(rpc, &import, body);
     command.body = body;
     code = ms_import_decode(body, command.body_bytes, &import);
     if (code != MS_RESULT_OK) {

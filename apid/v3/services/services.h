@@ -56,7 +56,7 @@ rpc_handler v3_admin_events;
 /* Handlers of the Admin service's ClusterStatus and ChangeMember methods (admin.c). */
 rpc_handler v3_admin_cluster_status, v3_admin_change_member;
 
-/* Handler of the Import call (import.c). */
+/* Handler of all calls of the Migration service (import.c). */
 rpc_handler v3_import;
 
 /* Handlers of the gRPC health checking protocol (health.c). */

@@ -41,6 +41,8 @@ enum option_id {
     OPTION_FROM_PASSWORD_FILE,
     OPTION_REPLACE,
     OPTION_ONCE,
+    OPTION_INTERVAL,
+    OPTION_FORCE,
     OPTION_DATA_DIR,
     OPTION_ID,
     OPTION_CLUSTER,
@@ -93,11 +95,12 @@ _Static_assert(OPTION_END <= 8 * sizeof(option_set), "there are too many options
 #define OPTIONS_NODE (OPTION(SOCKET) | OPTION(JSON))
 /* Options accepted by the commands that use either the admin socket or the etcd API. */
 #define OPTIONS_NODE_OR_DATA (OPTIONS_DATA | OPTION(SOCKET))
+/* Options that connect to the source of `import --from` and `mirror`. */
+#define OPTIONS_SOURCE                                                           \
+    (OPTION(FROM) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) | OPTION(FROM_KEY) | \
+     OPTION(FROM_USER) | OPTION(FROM_PASSWORD) | OPTION(FROM_PASSWORD_FILE))
 /* Options of `import --from`. */
-#define OPTIONS_MIRROR                                                                           \
-    (OPTION(FROM) | OPTION(FROM_PREFIX) | OPTION(FROM_CACERT) | OPTION(FROM_CERT) |              \
-     OPTION(FROM_KEY) | OPTION(FROM_USER) | OPTION(FROM_PASSWORD) | OPTION(FROM_PASSWORD_FILE) | \
-     OPTION(REPLACE) | OPTION(ONCE))
+#define OPTIONS_MIGRATE (OPTIONS_SOURCE | OPTION(FROM_PREFIX) | OPTION(REPLACE) | OPTION(ONCE))
 
 /* Options listed in the general help instead of under a command. */
 #define OPTIONS_GENERAL (OPTIONS_DATA | OPTION(SOCKET) | OPTION(HELP) | OPTION(VERSION))

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -353,6 +354,16 @@ static int verify_endpoint(struct client *client, const struct call *call, struc
 }
 
 /* ---- failover -------------------------------------------------------------------------------- */
+
+int client_check_cluster(const struct client *client, const struct v3_response_header *header,
+                         struct ms_err *err)
+{
+    if (client->cluster_id == 0 || header == NULL || header->cluster_id == client->cluster_id) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EPROTO, 0, "%s belongs to cluster %" PRIx64 " instead of %" PRIx64,
+                      client->endpoints[client->current], header->cluster_id, client->cluster_id);
+}
 
 void client_next_endpoint(struct client *client)
 {

@@ -55,6 +55,8 @@ struct client {
      * token. Only metastore accepts that. It works without a quorum, which a login may need.
      */
     bool sends_password;
+    /* If the caller sets this, scans and watches reject the responses of any other cluster. */
+    uint64_t cluster_id;
 
     struct client_options options;
     char endpoints[MS_STATUS_MEMBERS_MAX][MS_CLIENT_URLS_BYTES];
@@ -143,6 +145,10 @@ struct connection_wait client_wait(const struct client *client, struct ms_instan
  * and the client has none, adds advice to err.
  */
 bool client_handle_denial(struct client *client, struct ms_err *err);
+
+/* Returns MS_EPROTO if a response does not come from client->cluster_id. `header` may be NULL. */
+int client_check_cluster(const struct client *client, const struct v3_response_header *header,
+                         struct ms_err *err);
 
 /* Switches to the next endpoint. */
 void client_next_endpoint(struct client *client);

@@ -45,6 +45,7 @@ static const struct {
     {"lease already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
     {"name not found", CODE_FAILED_PRECONDITION, MS_ENOENT},
     {"name already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
+    {"mirror is fenced", CODE_FAILED_PRECONDITION, MS_EPEER},
     {"user name is empty", CODE_INVALID_ARGUMENT, MS_EPERM},
     {"revision of auth store", CODE_INVALID_ARGUMENT, MS_EPERM},
     {"", CODE_PERMISSION_DENIED, MS_EPERM},

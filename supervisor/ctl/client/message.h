@@ -81,6 +81,7 @@ json_t *message_compare_revision(struct bytes key, uint64_t revision);
  *   MS_ENOENT        The lease, user or role does not exist.
  *   MS_EEXIST        The lease, user or role already exists.
  *   MS_ECOMPACTED    The revision has been compacted.
+ *   MS_EPEER         The standby does not accept this mirror's epoch.
  *   MS_ERANGE        The request or the response is too large.
  *   MS_EVERSION      The server does not have the method.
  *   MS_EINVAL        Any other rejection.

@@ -22,7 +22,8 @@ int scan_page(struct client *client, json_t *request, struct page *page, struct 
         page->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
         page->total = (uint64_t)response->count;
         page->has_more = response->more;
-        rc = records_of_range(&page->records, response, err);
+        rc = client_check_cluster(client, response->header, err);
+        rc = rc == MS_OK ? records_of_range(&page->records, response, err) : rc;
     }
     return rc;
 }

@@ -120,7 +120,7 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
 {
     const struct records *changes = &watcher->changes;
     uint64_t delivered = message_header_revision(message->header);
-    int rc = MS_OK;
+    int rc;
 
     watcher->compact_revision = (uint64_t)message->compact_revision;
     if (watcher->compact_revision != 0) {
@@ -131,7 +131,8 @@ static int handle_message(struct client_watcher *watcher, const struct v3_watch_
     if (message->canceled) {
         return message_parse_cancel(bytes_of_span(message->cancel_reason), err);
     }
-    if (message->created) {
+    rc = client_check_cluster(watcher->client, message->header, err);
+    if (rc == MS_OK && message->created) {
         watcher->failures = 0;
         watcher->next_revision =
             watcher->next_revision != 0 ? watcher->next_revision : delivered + 1;

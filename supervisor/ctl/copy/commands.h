@@ -15,4 +15,13 @@ data_command_fn ctl_import;
 /* Runs `import --from`: copies a running store and follows its changes. */
 data_command_fn ctl_migrate;
 
+/* Runs `mirror --from`: keeps a standby equal to a running store. */
+data_command_fn ctl_mirror;
+
+/* Runs `mirror promote`: makes a standby writable. */
+data_command_fn ctl_mirror_promote;
+
+/* Runs `mirror demote`: makes a cluster a standby without a source. */
+data_command_fn ctl_mirror_demote;
+
 #endif

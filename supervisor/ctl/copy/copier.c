@@ -1,9 +1,11 @@
 #include "supervisor/ctl/copy/copier.h"
 
 #include <inttypes.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "supervisor/ctl/client/lease.h"
 
 /*
  * After this much time without a change in the source store, the copier checks whether the source
@@ -23,6 +25,9 @@
  */
 #define LEASE_SYNC_MS     1000
 #define LEASE_SYNC_FACTOR 10
+
+/* TTL of the lease that tells two clusters with the same id apart. */
+#define MARKER_TTL_S 600
 
 void copier_init(struct copier *copier, const struct copy_source *source, struct client *target)
 {
@@ -50,12 +55,48 @@ bool copier_can_recover(int status)
            status == MS_ERANGE;
 }
 
+/*
+ * If the source were the target, each copied change would appear as a new change in the source and
+ * be copied again forever. Two different clusters can have the same id, because the id is derived
+ * from the peer URLs. If the ids are equal, this function grants a lease in the target and checks
+ * that the source does not have it.
+ */
+int copier_check_distinct(struct copier *copier, struct ms_err *err)
+{
+    struct client *target = copier->sink.client;
+    struct client_lease marker = {.ttl_s = MARKER_TTL_S};
+    uint64_t ttl_s = 0;
+    struct page source_page;
+    struct page target_page = {0};
+    int rc = copy_source_probe(&copier->source, &source_page, err);
+
+    if (rc == MS_OK) {
+        const struct copy_source other = {target, copier->source.prefix};
+
+        rc = copy_source_probe(&other, &target_page, err);
+    }
+    if (rc != MS_OK || source_page.cluster_id != target_page.cluster_id) {
+        return rc;
+    }
+    rc = client_lease_grant(&marker, target, err);
+    if (rc == MS_OK) {
+        rc = client_lease_get_ttl(copier->source.client, marker.id, &ttl_s, err);
+    }
+    if (rc == MS_OK) {
+        rc = client_lease_revoke(&marker, target, err);
+    }
+    return rc == MS_OK && ttl_s != 0
+               ? ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster")
+               : rc;
+}
+
 static int read_source_revision(struct copier *copier, uint64_t *revision, struct ms_err *err)
 {
     struct page now;
     const int rc = copy_source_probe(&copier->source, &now, err);
 
     *revision = now.revision;
+    copier->sink.position.source_revision = now.revision;
     copy_sink_stay_above(&copier->sink, now.revision);
     return rc;
 }
@@ -96,23 +137,18 @@ static int flush(struct copier *copier, struct ms_err *err)
     return rc == MS_OK ? copy_sink_flush(&copier->sink, err) : rc;
 }
 
-/*
- * Adds changes with distinct keys to the pending write. The changes stay together if they fit in
- * one write.
- */
+/* Adds changes with distinct keys to the pending write. They are flushed together. */
 static int add_changes(struct copier *copier, const struct record *changes, size_t count,
                        struct ms_err *err)
 {
     int rc = MS_OK;
 
+    if (!copy_sink_fits(&copier->sink, changes, count)) {
+        rc = flush(copier, err);
+        rc = rc == MS_OK ? copy_leases_hold(&copier->leases, err) : rc;
+    }
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        if (!copy_sink_fits(&copier->sink, &changes[i], i == 0 ? count : 1)) {
-            rc = flush(copier, err);
-            rc = rc == MS_OK ? copy_leases_hold(&copier->leases, err) : rc;
-        }
-        if (rc == MS_OK) {
-            rc = copy_sink_add(&copier->sink, &changes[i], err);
-        }
+        rc = copy_sink_add(&copier->sink, &changes[i], err);
     }
     return rc;
 }
@@ -138,6 +174,7 @@ static int receive(struct copier *copier, uint64_t wait_ms, struct ms_err *err)
         /* check_equal() can move copier->revision past changes that cancel each other out. */
         if (revision > copier->revision) {
             rc = add_changes(copier, &changes->at[first], end - first, err);
+            copier->sink.position.revision = revision;
             copier->is_equal = false;
             copier->changed_at = ms_clock_now();
         }
@@ -222,13 +259,30 @@ static int check_equal(struct copier *copier, struct ms_err *err)
     return rc;
 }
 
+static bool should_check_equal(struct copier *copier)
+{
+    const uint64_t pause_ms = copier->source.client->options.timeout_ms / 2;
+
+    if (!copier->sink.is_mirror) {
+        return !copier->is_equal && quiet_ms(copier) >= QUIET_MS;
+    }
+    /*
+     * Counting all keys is too expensive for a mirror, which runs all the time. It needs the check
+     * only if the source's revision has advanced without a change.
+     */
+    if (copier->sink.position.source_revision <= copier->revision || quiet_ms(copier) <= pause_ms ||
+        !client_has_passed(copier->compare_at)) {
+        return false;
+    }
+    copier->compare_at = ms_clock_add_ms(ms_clock_now(), pause_ms);
+    return true;
+}
+
 static int follow_keys(struct copier *copier, struct ms_err *err)
 {
     const int rc = drain(copier, QUIET_MS, err);
 
-    return rc == MS_OK && !copier->is_equal && quiet_ms(copier) >= QUIET_MS
-               ? check_equal(copier, err)
-               : rc;
+    return rc == MS_OK && should_check_equal(copier) ? check_equal(copier, err) : rc;
 }
 
 /* Applies to the target store all changes up to the source store's current revision. */
@@ -313,7 +367,7 @@ struct walk {
 static bool differs(const struct record *wanted, const struct record *found)
 {
     return wanted->lease != found->lease || wanted->create_revision != found->create_revision ||
-           wanted->mod_revision > found->mod_revision ||
+           wanted->mod_revision > found->mod_revision || wanted->version > found->version ||
            bytes_compare(wanted->value, found->value) != 0;
 }
 
@@ -360,6 +414,23 @@ static int read_page(struct copier *copier, struct scan *scan, struct ms_err *er
     return rc;
 }
 
+/* Notes that all keys up to the end of the current page have been written. */
+static void advance_position(struct copier *copier, const struct page *page)
+{
+    struct ms_standby_position *position = &copier->sink.position;
+
+    if (page->has_more) {
+        /* A copy may resume at any earlier key, such as the start of this one. */
+        const struct bytes last = page->records.at[page->records.count - 1].key;
+
+        position->next_key_bytes = (uint32_t)MIN(last.len_bytes, sizeof(position->next_key));
+        memcpy(position->next_key, last.data, position->next_key_bytes);
+    } else {
+        position->next_key_bytes = 0;
+        position->flags &= ~(uint32_t)MS_STANDBY_COPYING_KEYS;
+    }
+}
+
 static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *err)
 {
     const struct records *page = &walk->source.page.records;
@@ -394,16 +465,25 @@ static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *er
 
 static int walk_keys(struct copier *copier, struct walk *walk, struct ms_err *err)
 {
+    const struct ms_standby_position *position = &copier->sink.position;
+    const struct bytes first_key = {(const char *)position->next_key, position->next_key_bytes};
+    json_t *range = message_prefix(copier->source.prefix);
     int rc = MS_OK;
 
     copier->activity =
         (struct copier_activity){.what = walk->is_copy ? "copying" : "verifying", .unit = "keys"};
-    scan_init(&walk->source, copier->source.client, message_prefix(copier->source.prefix));
+    scan_init(&walk->source, copier->source.client,
+              first_key.len_bytes > 0 ? message_with(range, "key", message_bytes(first_key))
+                                      : range);
     if (walk->is_copy) {
         copier->copied_end = json_incref(json_object_get(walk->source.request, "key"));
     }
     while (rc == MS_OK && walk->source.page.has_more) {
         rc = walk_page(copier, walk, err);
+        if (rc == MS_OK && walk->is_copy) {
+            advance_position(copier, &walk->source.page);
+            rc = copier->on_page != NULL ? copier->on_page(copier->ctx, err) : MS_OK;
+        }
     }
     scan_fini(&walk->source);
     copier->is_equal = false;
@@ -415,31 +495,61 @@ static int fix_difference(void *ctx, const struct record *change, struct ms_err 
     return add_changes(ctx, change, 1, err);
 }
 
-int copier_copy(struct copier *copier, struct ms_err *err)
+static int copy_all_leases(struct copier *copier, struct ms_err *err)
+{
+    /* An import leaves the target's own leases alone, but a standby must not keep any. */
+    const int rc = copier->sink.is_mirror ? copy_leases_adopt(&copier->leases, err) : MS_OK;
+
+    copier->activity = (struct copier_activity){.what = "copying", .unit = "leases"};
+    return rc == MS_OK ? sync_leases(copier, err) : rc;
+}
+
+/* Starts to watch the source after sink.position, and copies the keys that the position lacks. */
+static int watch_and_walk(struct copier *copier, struct ms_err *err)
 {
     struct walk walk = {.on_difference = fix_difference, .ctx = copier, .is_copy = true};
-    int rc;
 
-    copier_fini(copier);
     copier->is_equal = false;
-    copier->activity = (struct copier_activity){.what = "copying", .unit = "leases"};
-    rc = read_source_revision(copier, &copier->revision, err);
-    if (rc == MS_OK) {
-        rc = copy_sink_raise(&copier->sink, err);
-    }
-    if (rc == MS_OK) {
-        rc = sync_leases(copier, err);
-    }
-    if (rc == MS_OK) {
-        rc = read_source_revision(copier, &copier->revision, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
+    copier->revision = copier->sink.position.revision;
     copier->changed_at = ms_clock_now();
     client_watcher_init(&copier->watcher, copier->source.client,
                         message_prefix(copier->source.prefix), copier->revision + 1);
-    return walk_keys(copier, &walk, err);
+    return (copier->sink.position.flags & MS_STANDBY_COPYING_KEYS) != 0
+               ? walk_keys(copier, &walk, err)
+               : MS_OK;
+}
+
+/* Forgets the last run, raises the target's revision, and copies the leases. */
+static int restart(struct copier *copier, struct ms_err *err)
+{
+    uint64_t revision;
+    int rc;
+
+    copier_fini(copier);
+    rc = read_source_revision(copier, &revision, err);
+    rc = rc == MS_OK ? copy_sink_raise(&copier->sink, err) : rc;
+    return rc == MS_OK ? copy_all_leases(copier, err) : rc;
+}
+
+int copier_copy(struct copier *copier, struct ms_err *err)
+{
+    struct ms_standby_position *position = &copier->sink.position;
+    int rc;
+
+    position->flags |= MS_STANDBY_COPYING_KEYS;
+    position->next_key_bytes = 0;
+    rc = restart(copier, err);
+    if (rc == MS_OK) {
+        rc = read_source_revision(copier, &position->revision, err);
+    }
+    return rc == MS_OK ? watch_and_walk(copier, err) : rc;
+}
+
+int copier_resume(struct copier *copier, struct ms_err *err)
+{
+    const int rc = restart(copier, err);
+
+    return rc == MS_OK ? watch_and_walk(copier, err) : rc;
 }
 
 int copier_verify(struct copier *copier, copier_difference_fn *on_difference, void *ctx,

@@ -31,6 +31,9 @@ struct copier {
     bool is_equal;
     uint64_t keys; /* Number of keys in the target when they were last counted. */
     struct copier_activity activity;
+    /* If not NULL, this is called after each page of a copy, while no changes are pending. */
+    int (*on_page)(void *ctx, struct ms_err *err);
+    void *ctx;
 
     struct copy_source source;
     struct copy_sink sink;
@@ -40,6 +43,7 @@ struct copier {
     json_t *copied_end;
     struct ms_instant changed_at; /* When the watch last delivered a change. */
     struct ms_instant sync_leases_at;
+    struct ms_instant compare_at; /* A standby is not compared with the source before this time. */
 };
 
 /* Initializes a copier, which borrows both clients and the prefix. */
@@ -47,6 +51,9 @@ void copier_init(struct copier *copier, const struct copy_source *source, struct
 
 /* Frees the copier's memory, and discards changes that have not been written. */
 void copier_fini(struct copier *copier);
+
+/* Returns MS_EUSAGE if the source is the target, which must not be a standby. */
+int copier_check_distinct(struct copier *copier, struct ms_err *err);
 
 /* Counts the target's keys in the copied range, and stores the result in copier->keys. */
 int copier_count(struct copier *copier, struct ms_err *err);
@@ -56,6 +63,12 @@ int copier_count(struct copier *copier, struct ms_err *err);
  * contents, and must succeed before the functions below are called.
  */
 int copier_copy(struct copier *copier, struct ms_err *err);
+
+/*
+ * An alternative to copier_copy() for a standby, which continues from sink.position. It copies only
+ * the keys that an interrupted copy has not reached.
+ */
+int copier_resume(struct copier *copier, struct ms_err *err);
 
 /*
  * Returns true if a function of the copier failed with an error that copier_copy() can repair.

@@ -261,7 +261,7 @@ int ctl_import(struct command_context *ctx, struct ms_err *err)
         rc = arguments_forbid(ctx->arguments, OPTION(UNCHECKED), "--from", err);
         return rc == MS_OK ? ctl_migrate(ctx, err) : rc;
     }
-    rc = arguments_forbid(ctx->arguments, OPTIONS_MIRROR, "a file import", err);
+    rc = arguments_forbid(ctx->arguments, OPTIONS_MIGRATE, "a file import", err);
     if (rc != MS_OK) {
         return rc;
     }

@@ -24,7 +24,7 @@ _Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch 
 
 struct lease {
     struct ms_id_node node;
-    uint64_t ttl_s;
+    uint64_t ttl_s;      /* 0 for an adopted lease that has not been copied again. */
     uint64_t seen_round; /* The last round in which the source had the lease. */
     /* A revision of the source by which the lease had ended, or 0 if the lease may still exist. */
     uint64_t ended_by;
@@ -130,14 +130,29 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
         if (ttls_s[i] != 0 || have_keys) {
-            grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
-                                                           .ttl = MAX(ttls_s[i], 1),
-                                                           .hold = hold_s(leases),
-                                                           .action = V3_IMPORT_GRANT};
+            grants[grant_count] =
+                (struct v3_import_lease){.id = (int64_t)ids[i],
+                                         .ttl = MAX(ttls_s[i], 1),
+                                         .hold = leases->sink->is_mirror ? 0 : hold_s(leases),
+                                         .action = V3_IMPORT_GRANT};
             rc = remember(leases, &grants[grant_count++], err);
         }
     }
     return rc == MS_OK ? copy_sink_write_leases(leases->sink, grants, grant_count, err) : rc;
+}
+
+int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
+{
+    const struct copy_source target = {.client = leases->sink->client};
+    uint64_t *ids = NULL;
+    size_t count = 0;
+    int rc = copy_source_list_leases(&target, &ids, &count, err);
+
+    for (size_t i = 0; rc == MS_OK && i < count; i++) {
+        rc = remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, err);
+    }
+    free(ids);
+    return rc;
 }
 
 static int by_number(const void *left, const void *right)
@@ -174,8 +189,8 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
             const struct record *key = &keys->at[at];
             const struct lease *lease = key->lease != 0 ? find(leases, key->lease) : NULL;
             /* A client can grant a new lease with the id of one that has ended. */
-            const bool is_copied =
-                lease != NULL && (lease->ended_by == 0 || key->mod_revision <= lease->ended_by);
+            const bool is_copied = lease != NULL && lease->ttl_s != 0 &&
+                                   (lease->ended_by == 0 || key->mod_revision <= lease->ended_by);
 
             if (key->lease != 0 && !is_copied) {
                 ids[count++] = key->lease;
@@ -237,7 +252,9 @@ static int renew(struct copy_leases *leases, uint32_t for_s, struct ms_err *err)
 
 int copy_leases_hold(struct copy_leases *leases, struct ms_err *err)
 {
-    return client_has_passed(leases->renew_at) ? renew(leases, hold_s(leases), err) : MS_OK;
+    return !leases->sink->is_mirror && client_has_passed(leases->renew_at)
+               ? renew(leases, hold_s(leases), err)
+               : MS_OK;
 }
 
 int copy_leases_release(struct copy_leases *leases, struct ms_err *err)
@@ -300,7 +317,7 @@ static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t coun
     for (size_t i = 0; i < count; i++) {
         struct lease *lease = find(leases, ids[i]);
 
-        if (lease != NULL && lease->ended_by == 0) {
+        if (lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0) {
             lease->seen_round = leases->round;
         } else if (leases->source->prefix.len_bytes == 0) {
             ids[new_count++] = ids[i];

@@ -4,7 +4,8 @@
  *
  * Until the holders move to the target, they renew their leases only in the source. Meanwhile this
  * module "holds" the copied leases: it gives each at least a minute to live, whatever its TTL, and
- * renews all of them in a few large requests. Short leases thus cost no more than long ones.
+ * renews all of them in a few large requests. Short leases thus cost no more than long ones. The
+ * leases of a standby never expire, so they are not held.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
@@ -30,6 +31,12 @@ void copy_leases_init(struct copy_leases *leases, const struct copy_source *sour
 
 /* Forgets the copied leases, which stay in the target. The struct can be reused. */
 void copy_leases_fini(struct copy_leases *leases);
+
+/*
+ * Adds all leases of the target to an empty set. The next copy_leases_sync() copies each of them
+ * again, or finds that it has ended.
+ */
+int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err);
 
 /* Copies the leases of the given keys, unless they have been copied already. */
 int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err);

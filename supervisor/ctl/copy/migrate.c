@@ -14,9 +14,7 @@
 #include <stdio.h>
 
 #include "common/file.h"
-#include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/cli/signals.h"
-#include "supervisor/ctl/client/lease.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/copier.h"
 #include "supervisor/ctl/copy/users.h"
@@ -27,13 +25,10 @@
 
 #define DIFFERENCES_NAMED_MAX 10
 
-/* TTL of the lease that tells two clusters with the same id apart. */
-#define MARKER_TTL_S 600
-
 struct migration {
     /* Command context, whose client is connected to the target store. */
     struct command_context *ctx;
-    struct client source;
+    struct copy_source_login source;
     struct copier copier;
     struct copy_users users;
     /*
@@ -113,44 +108,9 @@ static int report_difference(void *ctx, const struct record *change, struct ms_e
 
 /* ---- checks before the first write ---- */
 
-/*
- * The source and the target must be different clusters. Otherwise each copied change would appear
- * as a new change in the source and be copied again forever. Two different clusters can have the
- * same id, because the id is derived from the peer URLs. If the ids are equal, this function grants
- * a lease in the target and checks that the source does not have it.
- */
-static int check_distinct(struct migration *migration, struct ms_err *err)
-{
-    struct client *target = &migration->ctx->client;
-    struct client_lease marker = {.ttl_s = MARKER_TTL_S};
-    uint64_t ttl_s = 0;
-    struct page source_page;
-    struct page target_page = {0};
-    int rc = copy_source_probe(&migration->copier.source, &source_page, err);
-
-    if (rc == MS_OK) {
-        const struct copy_source other = {target, migration->copier.source.prefix};
-
-        rc = copy_source_probe(&other, &target_page, err);
-    }
-    if (rc != MS_OK || source_page.cluster_id != target_page.cluster_id) {
-        return rc;
-    }
-    rc = client_lease_grant(&marker, target, err);
-    if (rc == MS_OK) {
-        rc = client_lease_get_ttl(&migration->source, marker.id, &ttl_s, err);
-    }
-    if (rc == MS_OK) {
-        rc = client_lease_revoke(&marker, target, err);
-    }
-    return rc == MS_OK && ttl_s != 0
-               ? ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster")
-               : rc;
-}
-
 static int check_target(struct migration *migration, struct ms_err *err)
 {
-    int rc = check_distinct(migration, err);
+    int rc = copier_check_distinct(&migration->copier, err);
 
     if (rc == MS_OK) {
         rc = copier_count(&migration->copier, err);
@@ -199,7 +159,7 @@ static int follow(struct migration *migration, struct ms_err *err)
     if (rc == MS_OK) {
         (void)ctl_signals_read(migration->signal_fd);
         /* Allow another stop signal to abort the comparison that comes next. */
-        migration->source.interrupt_fd = migration->signal_fd;
+        migration->source.client.interrupt_fd = migration->signal_fd;
         migration->is_stopping = true;
     }
     return rc;
@@ -260,7 +220,7 @@ static int run(struct migration *migration, struct ms_err *err)
     int rc;
 
     migration->copier.activity = (struct copier_activity){.what = "connecting", .unit = "keys"};
-    migration->source.ticker = ticker;
+    migration->source.client.ticker = ticker;
     migration->ctx->client.ticker = ticker;
     progress_log(&migration->ctx->progress);
     rc = check_target(migration, err);
@@ -280,23 +240,10 @@ static int run(struct migration *migration, struct ms_err *err)
 
 int ctl_migrate(struct command_context *ctx, struct ms_err *err)
 {
-    const char *const *text = ctx->arguments->text;
-    struct credentials credentials;
-    int rc = credentials_load(&credentials, ctx->arguments, CREDENTIALS_OF_SOURCE, err);
-    const struct client_options options = {
-        .endpoints = text[OPTION_FROM],
-        .tls = {.cacert = text[OPTION_FROM_CACERT],
-                .cert = text[OPTION_FROM_CERT],
-                .key = text[OPTION_FROM_KEY]},
-        .user = credentials.is_set ? credentials.user : NULL,
-        .password = credentials.password,
-        .user_option = options_row(OPTION_FROM_USER)->flag,
-        .timeout_ms = ctx->client.options.timeout_ms,
-    };
     struct migration migration = {
         .ctx = ctx,
         .users = {.source = &migration.copier.source,
-                  .target = &ctx->client,
+                  .sink = &migration.copier.sink,
                   .may_replace = arguments_has(ctx->arguments, OPTION_REPLACE),
                   .on_download = on_download,
                   .on_write = on_user_written,
@@ -305,18 +252,18 @@ int ctl_migrate(struct command_context *ctx, struct ms_err *err)
         .signal_fd = -1,
         .is_stopping = arguments_has(ctx->arguments, OPTION_ONCE),
     };
-    const struct copy_source source = {&migration.source, bytes_of(text[OPTION_FROM_PREFIX])};
+    const struct copy_source source = {&migration.source.client,
+                                       bytes_of(ctx->arguments->text[OPTION_FROM_PREFIX])};
+    int rc;
 
     copier_init(&migration.copier, &source, &ctx->client);
-    if (rc == MS_OK) {
-        rc = client_init(&migration.source, &options, err);
-    }
+    rc = copy_source_login_init(&migration.source, ctx->arguments, err);
     if (rc == MS_OK) {
         rc = run(&migration, err);
     }
     ms_file_close(migration.signal_fd);
     copy_users_fini(&migration.users);
     copier_fini(&migration.copier);
-    client_fini(&migration.source);
+    client_fini(&migration.source.client);
     return rc;
 }

@@ -1,10 +1,11 @@
 #include "supervisor/ctl/copy/sink.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/kv/command.h"
-#include "common/kv/import.h"
+#include "supervisor/ctl/copy/auth_calls.h"
 
 /*
  * The floor, which is the target's minimum revision, is a multiple of this number. The floor
@@ -23,10 +24,38 @@ void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
     sink->floor = MAX(sink->floor, (source_revision / FLOOR_STEP + 2) * FLOOR_STEP);
 }
 
+/* Completes a request and sends it. `mirror` is used only for a standby. */
+static int send_request(struct copy_sink *sink, struct v3_import_request request,
+                        struct v3_import_mirror mirror, struct ms_err *err)
+{
+    uint8_t position[MS_STANDBY_POSITION_BYTES_MAX];
+
+    request.floor = sink->floor;
+    if (!sink->is_mirror) {
+        return client_invoke(sink->client, request.kvs.count > 0 ? CLIENT_ONCE : CLIENT_IDEMPOTENT,
+                             V3_CALL_IMPORT, &request, err);
+    }
+    mirror.epoch = sink->epoch;
+    mirror.position =
+        (struct v3_span){position, ms_standby_position_encode(&sink->position, position)};
+    request.mirror = &mirror;
+    /* A repeated request could arrive after a later one, and move the position backward. */
+    return client_invoke(sink->client, CLIENT_ONCE, V3_CALL_MIRROR, &request, err);
+}
+
+int copy_sink_report(struct copy_sink *sink, uint64_t lag_ms, struct ms_err *err)
+{
+    const struct v3_import_request request = {.floor = 0};
+    const struct v3_import_mirror mirror = {
+        .action = MS_MIRROR_WRITE, .has_lag = lag_ms != COPY_SINK_LAG_UNKNOWN, .lag_ms = lag_ms};
+
+    assert(sink->pending.count == 0);
+    return send_request(sink, request, mirror, err);
+}
+
 int copy_sink_raise(struct copy_sink *sink, struct ms_err *err)
 {
-    const int rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_IMPORT,
-                                 &(struct v3_import_request){.floor = sink->floor}, err);
+    const int rc = copy_sink_report(sink, COPY_SINK_LAG_UNKNOWN, err);
 
     if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
         return ms_err_set(err, MS_EVERSION, 0,
@@ -109,59 +138,99 @@ static int by_key(const void *left, const void *right)
     return order != 0 ? order : (one > other) - (one < other);
 }
 
-static int reject_large_value(const struct v3_key_value *kv, struct ms_err *err)
+static int reject_large_value(const struct copy_sink *sink, const struct v3_key_value *kv,
+                              struct ms_err *err)
 {
     return ms_err_set(err, MS_EINVAL, 0,
                       "cannot copy the key %.*s: its value of %zu bytes is too large for the "
                       "target; raise --max-request-bytes on the target's members, and run the "
-                      "import again with --replace",
+                      "%s",
                       (int)MIN(kv->key.len_bytes, SHOWN_BYTES_MAX), (const char *)kv->key.data,
-                      kv->value.len_bytes);
+                      kv->value.len_bytes,
+                      sink->is_mirror ? "mirror again" : "import again with --replace");
 }
 
-/* Writes sorted keys. Uses smaller requests if the target rejects one as too large. */
+/* Returns how many of the keys, but at least one, fit in one write. */
+static size_t count_fitting(const struct v3_key_value *kvs, size_t count)
+{
+    size_t size_bytes = kvs[0].key.len_bytes + kvs[0].value.len_bytes;
+    size_t fitting = 1;
+
+    for (; fitting < count; fitting++) {
+        size_bytes += kvs[fitting].key.len_bytes + kvs[fitting].value.len_bytes;
+        if (size_bytes > WRITE_BYTES_MAX) {
+            break;
+        }
+    }
+    return fitting;
+}
+
+/*
+ * Writes sorted keys. Uses smaller requests if the target rejects one as too large. A standby
+ * stages the keys of all requests except the last.
+ */
 static int write_keys(struct copy_sink *sink, struct v3_key_value *kvs, size_t count,
                       struct ms_err *err)
 {
-    size_t part = count;
+    struct v3_import_mirror mirror = {.part = 0};
+    size_t keys_max = MS_IMPORT_ITEMS_MAX;
     int rc = MS_OK;
 
     for (size_t done = 0; rc == MS_OK && done < count;) {
         const struct v3_import_request request = {
-            .floor = sink->floor, .kvs = {.items = kvs + done, .count = MIN(part, count - done)}};
+            .kvs = {.items = kvs + done,
+                    .count = count_fitting(kvs + done, MIN(keys_max, count - done))}};
 
-        rc = client_invoke(sink->client, CLIENT_ONCE, V3_CALL_IMPORT, &request, err);
+        mirror.action = done + request.kvs.count < count ? MS_MIRROR_STAGE : MS_MIRROR_WRITE;
+        rc = send_request(sink, request, mirror, err);
         if (rc == MS_OK) {
             done += request.kvs.count;
+            mirror.part++;
         } else if (rc == MS_ERANGE) {
-            part = request.kvs.count / 2;
-            rc = part > 0 ? MS_OK : reject_large_value(&kvs[done], err);
+            keys_max = request.kvs.count / 2;
+            rc = keys_max > 0 ? MS_OK : reject_large_value(sink, &kvs[done], err);
         }
     }
     return rc;
 }
 
-int copy_sink_flush(struct copy_sink *sink, struct ms_err *err)
+/* Writes the last pending change of each key. Both arrays have space for all pending changes. */
+static int write_pending(struct copy_sink *sink, const struct record **sorted,
+                         struct v3_key_value *kvs, struct ms_err *err)
 {
     const struct records *pending = &sink->pending;
-    const struct record *sorted[MS_IMPORT_ITEMS_MAX];
-    struct v3_key_value *kvs = calloc(pending->count + 1, sizeof(*kvs));
     size_t count = 0;
-    int rc;
 
+    if (sink->is_mirror &&
+        sink->pending_bytes + pending->count * MS_IMPORT_KEY_BYTES > MS_STANDBY_STAGED_BYTES_MAX) {
+        return ms_err_set(err, MS_ERANGE, 0,
+                          "a transaction with %zu changes is too large to copy atomically",
+                          pending->count);
+    }
     for (size_t i = 0; i < pending->count; i++) {
         sorted[i] = &pending->at[i];
     }
     qsort((void *)sorted, pending->count, sizeof(const struct record *), by_key);
-    for (size_t i = 0; kvs != NULL && i < pending->count; i++) {
+    for (size_t i = 0; i < pending->count; i++) {
         if (i + 1 == pending->count || bytes_compare(sorted[i]->key, sorted[i + 1]->key) != 0) {
             kvs[count++] = key_value_of(sorted[i]);
         }
     }
-    rc = kvs != NULL ? write_keys(sink, kvs, count, err)
-                     : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    return write_keys(sink, kvs, count, err);
+}
+
+int copy_sink_flush(struct copy_sink *sink, struct ms_err *err)
+{
+    const struct records *pending = &sink->pending;
+    const struct record **sorted =
+        (const struct record **)calloc(pending->count + 1, sizeof(const struct record *));
+    struct v3_key_value *kvs = calloc(pending->count + 1, sizeof(*kvs));
+    const int rc = sorted != NULL && kvs != NULL ? write_pending(sink, sorted, kvs, err)
+                                                 : ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+
     sink->written += rc == MS_OK ? pending->count : 0;
     free(kvs);
+    free((void *)sorted);
     copy_sink_fini(sink);
     return rc;
 }
@@ -187,6 +256,7 @@ static int by_id(const void *left, const void *right)
 int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *leases, size_t count,
                            struct ms_err *err)
 {
+    const struct v3_import_mirror mirror = {.action = MS_MIRROR_WRITE};
     size_t part = MS_IMPORT_ITEMS_MAX;
     int rc = MS_OK;
 
@@ -195,10 +265,9 @@ int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *lease
     }
     for (size_t done = 0; rc == MS_OK && done < count;) {
         const struct v3_import_request request = {
-            .floor = sink->floor,
             .leases = {.items = leases + done, .count = MIN(part, count - done)}};
 
-        rc = client_invoke(sink->client, CLIENT_IDEMPOTENT, V3_CALL_IMPORT, &request, err);
+        rc = send_request(sink, request, mirror, err);
         if (rc == MS_OK) {
             done += request.leases.count;
         } else if (rc == MS_ERANGE && request.leases.count > 1) {
@@ -206,5 +275,30 @@ int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *lease
             rc = MS_OK;
         }
     }
+    return rc;
+}
+
+/* ---- users and roles ---- */
+
+int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *change,
+                         struct ms_err *err)
+{
+    const struct v3_import_request request = {.floor = 0};
+    struct v3_import_mirror mirror = {.action = MS_MIRROR_AUTH};
+    uint8_t *encoded;
+    int rc;
+
+    if (!sink->is_mirror) {
+        return copy_auth_call(sink->client, change, err);
+    }
+    encoded = malloc(ms_auth_change_encoded_bytes(change));
+    if (encoded == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
+    }
+    ms_auth_change_encode(change, encoded);
+    mirror.auth_change = (struct v3_span){encoded, ms_auth_change_encoded_bytes(change)};
+    sink->position.flags |= MS_STANDBY_COPYING_USERS;
+    rc = send_request(sink, request, mirror, err);
+    free(encoded);
     return rc;
 }

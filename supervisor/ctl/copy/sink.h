@@ -1,10 +1,12 @@
 /*
  * The store that receives a copy. This module writes keys and leases to it with the Import call,
- * which common/kv/import.h describes. The functions return the same errors as client_call().
+ * which common/kv/import.h describes, or with the Mirror call if the store is a standby. The
+ * functions return the same errors as client_call().
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SINK_H
 #define METASTORE_SUPERVISOR_CTL_COPY_SINK_H
 
+#include "common/kv/import.h"
 #include "supervisor/ctl/client/client.h"
 #include "supervisor/ctl/client/record.h"
 
@@ -16,7 +18,15 @@ struct copy_sink {
     struct records pending; /* The changes for the next write, oldest first. */
     size_t pending_bytes;
     json_t *deleted; /* The set of keys that a pending change deletes. */
+
+    /* The following fields are set only if the target is a standby. */
+    bool is_mirror;
+    uint64_t epoch;
+    /* The position that the standby has once the pending changes are written. */
+    struct ms_standby_position position;
 };
+
+#define COPY_SINK_LAG_UNKNOWN UINT64_MAX
 
 /*
  * Notes that the source has reached a revision. From the next write on, the target's revisions are
@@ -24,22 +34,29 @@ struct copy_sink {
  */
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
 
-/* Raises the target's revision without writing anything else. */
+/* Raises the target's revision, and stores a standby's position. No changes may be pending. */
 int copy_sink_raise(struct copy_sink *sink, struct ms_err *err);
+
+/*
+ * Like copy_sink_raise(), but only for a standby. Also records that the standby has all changes
+ * that the source had made lag_ms ago, unless lag_ms is COPY_SINK_LAG_UNKNOWN.
+ */
+int copy_sink_report(struct copy_sink *sink, uint64_t lag_ms, struct ms_err *err);
 
 /* Returns true if the changes can share one write with the pending changes. */
 bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
 
 /*
  * Adds a copy of a change to the pending changes. If other changes are pending, copy_sink_fits()
- * must be true for the new one.
+ * must have been true for the group that the new one belongs to.
  */
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*
- * Writes the last pending change of each key, atomically if the target's size limit allows it.
- * Returns MS_ENOENT if the target lacks a lease. If the target cannot store a key, the error names
- * that key. No changes are pending afterwards, even on error.
+ * Writes the last pending change of each key. The write is atomic in a standby, and otherwise only
+ * if it fits in one request. Returns MS_ENOENT if the target lacks a lease, and MS_ERANGE if the
+ * changes exceed MS_STANDBY_STAGED_BYTES_MAX in a standby. If the target cannot store a key, the
+ * error names that key. No changes are pending afterwards, even on error.
  */
 int copy_sink_flush(struct copy_sink *sink, struct ms_err *err);
 
@@ -52,6 +69,13 @@ void copy_sink_fini(struct copy_sink *sink);
  */
 int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *leases, size_t count,
                            struct ms_err *err);
+
+/*
+ * Changes a user or a role. Returns MS_EEXIST if the change adds one that exists, and MS_ENOENT if
+ * it needs one that does not exist.
+ */
+int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *change,
+                         struct ms_err *err);
 
 /* Returns MS_EINVAL, and names the key, if a key is too long for the target. */
 int copy_sink_check_key(struct bytes key, struct ms_err *err);

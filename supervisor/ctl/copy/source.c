@@ -7,6 +7,25 @@
 #include "common/file.h"
 #include "supervisor/ctl/client/download.h"
 
+int copy_source_login_init(struct copy_source_login *login, const struct arguments *arguments,
+                           struct ms_err *err)
+{
+    const char *const *text = arguments->text;
+    const int rc = credentials_load(&login->credentials, arguments, CREDENTIALS_OF_SOURCE, err);
+    const struct client_options options = {
+        .endpoints = text[OPTION_FROM],
+        .tls = {.cacert = text[OPTION_FROM_CACERT],
+                .cert = text[OPTION_FROM_CERT],
+                .key = text[OPTION_FROM_KEY]},
+        .user = login->credentials.is_set ? login->credentials.user : NULL,
+        .password = login->credentials.password,
+        .user_option = options_row(OPTION_FROM_USER)->flag,
+        .timeout_ms = arguments->number[OPTION_TIMEOUT] * 1000,
+    };
+
+    return rc == MS_OK ? client_init(&login->client, &options, err) : rc;
+}
+
 int copy_source_probe(const struct copy_source *source, struct page *out, struct ms_err *err)
 {
     const struct bytes first_key = {"\0", 1};

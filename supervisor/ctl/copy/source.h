@@ -5,7 +5,21 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
 #define METASTORE_SUPERVISOR_CTL_COPY_SOURCE_H
 
+#include "supervisor/ctl/cli/credentials.h"
 #include "supervisor/ctl/client/scan.h"
+
+/* A client of the source, and the credentials that it borrows. */
+struct copy_source_login {
+    struct credentials credentials;
+    struct client client;
+};
+
+/*
+ * Initializes a zeroed struct from --from, the other --from-* options and --timeout. Returns
+ * MS_EUSAGE if an option is invalid. Call client_fini() even after an error.
+ */
+int copy_source_login_init(struct copy_source_login *login, const struct arguments *arguments,
+                           struct ms_err *err);
 
 struct copy_source {
     struct client *client;

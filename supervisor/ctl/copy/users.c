@@ -89,11 +89,21 @@ static int read_changes(struct copy_users *users, struct buffer *changes, struct
 
 /* ---- writing the target ---- */
 
+static struct ms_auth_bytes auth_bytes(struct bytes bytes)
+{
+    return (struct ms_auth_bytes){(const uint8_t *)bytes.data, bytes.len_bytes};
+}
+
+static struct ms_auth_change change_of(enum ms_auth_action action, const char *name)
+{
+    return (struct ms_auth_change){.action = action, .name = auth_bytes(bytes_of(name))};
+}
+
 /* Removals are skipped if their object is already gone. */
-static int remove_one(struct copy_users *users, enum v3_call_id method, json_t *request,
+static int remove_one(struct copy_users *users, const struct ms_auth_change *change,
                       struct ms_err *err)
 {
-    const int rc = client_call(users->target, CLIENT_ONCE, method, request, NULL, err);
+    const int rc = copy_sink_write_auth(users->sink, change, err);
 
     return rc == MS_ENOENT ? MS_OK : rc;
 }
@@ -124,6 +134,7 @@ struct pass {
     struct copy_users *users;
     json_t *old_users;
     json_t *old_roles;
+    json_t *grants; /* The set of the grant_id() of everything that the source grants. */
 };
 
 /* Returns true if a user or role of the target may be overwritten or deleted. */
@@ -132,29 +143,66 @@ static bool may_change(const struct pass *pass, const json_t *old_names, const c
     return pass->users->may_replace || json_object_get(old_names, name) != NULL;
 }
 
-static int revoke_permissions(struct copy_users *users, const char *name, struct ms_err *err)
+/* Returns a new text that identifies a role of a user, or a key range of a role. */
+static json_t *grant_id(const struct ms_auth_change *change)
+{
+    const bool is_role =
+        change->action == MS_AUTH_GRANT_ROLE || change->action == MS_AUTH_REVOKE_ROLE;
+    json_t *argument = message_bytes(
+        (struct bytes){(const char *)change->argument.data, change->argument.len_bytes});
+    json_t *end = message_bytes(
+        (struct bytes){(const char *)change->range_end.data, change->range_end.len_bytes});
+    json_t *id = argument != NULL && end != NULL
+                     ? json_sprintf("%d %s %s %.*s", is_role, json_string_value(argument),
+                                    json_string_value(end), (int)change->name.len_bytes,
+                                    (const char *)change->name.data)
+                     : NULL;
+
+    json_decref(argument);
+    json_decref(end);
+    return id;
+}
+
+/* Revokes a role or a permission, unless the source grants it too and a client may be using it. */
+static int revoke_grant(const struct pass *pass, const struct ms_auth_change *change,
+                        struct ms_err *err)
+{
+    json_t *id = grant_id(change);
+    const bool is_granted = json_object_get(pass->grants, json_string_value(id)) != NULL;
+
+    json_decref(id);
+    return is_granted ? MS_OK : remove_one(pass->users, change, err);
+}
+
+static int revoke_permissions(const struct pass *pass, const char *name, struct ms_err *err)
 {
     json_t *role = NULL;
-    int rc = client_call(users->target, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
+    int rc = client_call(pass->users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
                          json_pack("{ss}", "role", name), &role, err);
     const json_t *permissions = json_object_get(role, "perm");
 
     for (size_t i = 0; rc == MS_OK && i < json_array_size(permissions); i++) {
-        json_t *request = json_incref(json_array_get(permissions, i));
+        struct ms_auth_change change = change_of(MS_AUTH_REVOKE_PERMISSION, name);
+        struct key_range range;
 
-        rc = remove_one(users, V3_CALL_ROLE_REVOKE_PERMISSION,
-                        message_with(request, "role", json_string(name)), err);
+        rc = key_range_decode(&range, json_array_get(permissions, i), err);
+        if (rc == MS_OK) {
+            change.argument = auth_bytes(range.key);
+            change.range_end = auth_bytes(range.end);
+            rc = revoke_grant(pass, &change, err);
+        }
+        key_range_fini(&range);
     }
     json_decref(role);
     return rc;
 }
 
-/* Creates a role without permissions, or removes the permissions of an existing role. */
+/* Creates a role, or removes the permissions of an existing role that the source's role lacks. */
 static int add_role(const struct pass *pass, const char *name, struct ms_err *err)
 {
     struct copy_users *users = pass->users;
-    int rc = client_call(users->target, CLIENT_ONCE, V3_CALL_ROLE_ADD,
-                         json_pack("{ss}", "name", name), NULL, err);
+    const struct ms_auth_change change = change_of(MS_AUTH_ADD_ROLE, name);
+    int rc = copy_sink_write_auth(users->sink, &change, err);
 
     if (rc == MS_EEXIST && strcmp(name, ROOT) == 0) {
         /* The root role always allows everything, so it has no permissions to replace. */
@@ -166,7 +214,7 @@ static int add_role(const struct pass *pass, const char *name, struct ms_err *er
         warn_kept(users, "role", name, NOT_COPIED, NAME_IS_USED);
         return MS_OK;
     }
-    rc = rc == MS_EEXIST ? revoke_permissions(users, name, err) : rc;
+    rc = rc == MS_EEXIST ? revoke_permissions(pass, name, err) : rc;
     return rc == MS_OK ? note_name(users->role_names, name, true, err) : rc;
 }
 
@@ -183,17 +231,17 @@ static bool has_root_role(const json_t *roles)
 /* Returns the reason why the import depends on a user of the target, or NULL if it does not. */
 static const char *login_reason(const struct pass *pass, const char *name, const json_t *roles)
 {
-    const char *login = pass->users->target->options.user;
+    const char *login = pass->users->sink->client->options.user;
 
     if (!pass->users->target_has_auth || !has_root_role(roles)) {
         return NULL;
     }
     if (login != NULL) {
-        return strcmp(name, login) == 0 ? "the import is logged in as that user" : NULL;
+        return strcmp(name, login) == 0 ? "this command is logged in as that user" : NULL;
     }
     return json_is_true(json_object_get(pass->old_users, name))
                ? NULL
-               : "the import's certificate may name that user; log in with --user instead";
+               : "this command's certificate may name that user; log in with --user instead";
 }
 
 static bool is_required_root(const struct copy_users *users, const char *name)
@@ -203,18 +251,19 @@ static bool is_required_root(const struct copy_users *users, const char *name)
 
 static int get_user(struct copy_users *users, const char *name, json_t **user, struct ms_err *err)
 {
-    return client_call(users->target, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
+    return client_call(users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
                        json_pack("{ss}", "name", name), user, err);
 }
 
 /*
- * Gives an existing user the password in `request`, and removes the user's roles. The import's own
- * user keeps its password. That user and a required root user keep the root role.
+ * Gives an existing user a password, and removes the roles that the source's user lacks. The
+ * command's own user keeps its password. That user and a required root user keep the root role.
  */
-static int reset_user(const struct pass *pass, const char *name, json_t *request,
+static int reset_user(const struct pass *pass, const char *name, struct ms_auth_bytes hash,
                       struct ms_err *err)
 {
     struct copy_users *users = pass->users;
+    struct ms_auth_change change = change_of(MS_AUTH_CHANGE_PASSWORD, name);
     json_t *user = NULL;
     int rc = get_user(users, name, &user, err);
     json_t *roles = json_object_get(user, "roles");
@@ -224,28 +273,26 @@ static int reset_user(const struct pass *pass, const char *name, json_t *request
     if (rc == MS_OK && reason != NULL) {
         warn_kept(users, "user", name, "keeps its password and the root role", reason);
     } else if (rc == MS_OK) {
-        rc = client_call(users->target, CLIENT_ONCE, V3_CALL_USER_CHANGE_PASSWORD,
-                         json_incref(request), NULL, err);
+        change.argument = hash;
+        rc = copy_sink_write_auth(users->sink, &change, err);
     }
+    change.action = MS_AUTH_REVOKE_ROLE;
     for (size_t i = 0; rc == MS_OK && i < json_array_size(roles); i++) {
         const char *role = json_string_value(json_array_get(roles, i));
 
         if (!keeps_root || strcmp(role, ROOT) != 0) {
-            rc = remove_one(users, V3_CALL_USER_REVOKE_ROLE,
-                            json_pack("{ss ss}", "name", name, "role", role), err);
+            change.argument = auth_bytes(bytes_of(role));
+            rc = revoke_grant(pass, &change, err);
         }
     }
     json_decref(user);
     return rc == MS_OK ? note_name(users->user_names, name, reason == NULL, err) : rc;
 }
 
-static int add_user(const struct pass *pass, const char *name, struct bytes hash,
+static int add_user(const struct pass *pass, const char *name, const struct ms_auth_change *change,
                     struct ms_err *err)
 {
-    json_t *request = json_pack("{ss so s{sb}}", "name", name, "hashedPassword",
-                                message_bytes(hash), "options", "no_password", hash.len_bytes == 0);
-    int rc = client_call(pass->users->target, CLIENT_ONCE, V3_CALL_USER_ADD, json_incref(request),
-                         NULL, err);
+    int rc = copy_sink_write_auth(pass->users->sink, change, err);
 
     if (rc == MS_OK) {
         rc = note_name(pass->users->user_names, name, true, err);
@@ -253,31 +300,9 @@ static int add_user(const struct pass *pass, const char *name, struct bytes hash
         warn_kept(pass->users, "user", name, NOT_COPIED, NAME_IS_USED);
         rc = MS_OK;
     } else if (rc == MS_EEXIST) {
-        rc = reset_user(pass, name, request, err);
+        rc = reset_user(pass, name, change->argument, err);
     }
-    json_decref(request);
     return rc;
-}
-
-static struct v3_span span_of(struct ms_auth_bytes bytes)
-{
-    return (struct v3_span){bytes.data, bytes.len_bytes};
-}
-
-static int grant_permission(struct copy_users *users, const struct ms_auth_change *change,
-                            struct ms_err *err)
-{
-    static const int32_t types[] = {[MS_AUTH_READ] = V3_PERMISSION_READ,
-                                    [MS_AUTH_WRITE] = V3_PERMISSION_WRITE,
-                                    [MS_AUTH_READ_WRITE] = V3_PERMISSION_READWRITE};
-    struct v3_permission permission = {.perm_type = types[change->access],
-                                       .key = span_of(change->argument),
-                                       .range_end = span_of(change->range_end)};
-    const struct v3_auth_role_grant_permission_request request = {.name = span_of(change->name),
-                                                                  .perm = &permission};
-
-    return client_invoke(users->target, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GRANT_PERMISSION, &request,
-                         err);
 }
 
 /* Also copies the change's name to `name`, which must hold MS_AUTH_NAME_BYTES_MAX + 1 bytes. */
@@ -288,7 +313,7 @@ static int decode_change(struct bytes encoded, struct ms_auth_change *change, ch
         return ms_err_set(err, MS_EPROTO, 0, "the storage subprocess sent an invalid user");
     }
     (void)snprintf(name, MS_AUTH_NAME_BYTES_MAX + 1, "%.*s", (int)change->name.len_bytes,
-                   bytes_of_span(span_of(change->name)).data);
+                   change->name.len_bytes > 0 ? (const char *)change->name.data : "");
     return MS_OK;
 }
 
@@ -296,24 +321,42 @@ static int write_change(const struct pass *pass, const struct ms_auth_change *ch
                         const char *name, struct ms_err *err)
 {
     struct copy_users *users = pass->users;
-    const struct v3_auth_user_grant_role_request grant = {span_of(change->name),
-                                                          span_of(change->argument)};
 
     users->source_has_auth |= change->action == MS_AUTH_ENABLE;
     if (change->action == MS_AUTH_ADD_ROLE) {
         return add_role(pass, name, err);
     }
     if (change->action == MS_AUTH_ADD_USER) {
-        return add_user(pass, name, bytes_of_span(span_of(change->argument)), err);
+        return add_user(pass, name, change, err);
     }
-    if (change->action == MS_AUTH_GRANT_PERMISSION &&
-        json_object_get(users->role_names, name) != NULL) {
-        return grant_permission(users, change, err);
+    if ((change->action == MS_AUTH_GRANT_PERMISSION &&
+         json_object_get(users->role_names, name) != NULL) ||
+        (change->action == MS_AUTH_GRANT_ROLE &&
+         json_object_get(users->user_names, name) != NULL)) {
+        return copy_sink_write_auth(users->sink, change, err);
     }
-    return change->action == MS_AUTH_GRANT_ROLE && json_object_get(users->user_names, name) != NULL
-               ? client_invoke(users->target, CLIENT_IDEMPOTENT, V3_CALL_USER_GRANT_ROLE, &grant,
-                               err)
-               : MS_OK;
+    return MS_OK;
+}
+
+/* Adds the grant_id() of each granted role and permission to the set `grants`. */
+static int collect_grants(struct buffer changes, json_t *grants, struct ms_err *err)
+{
+    char name[MS_AUTH_NAME_BYTES_MAX + 1];
+    struct ms_auth_change change;
+    struct bytes encoded;
+    int rc = MS_OK;
+
+    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
+        rc = decode_change(encoded, &change, name, err);
+        if (rc == MS_OK &&
+            (change.action == MS_AUTH_GRANT_ROLE || change.action == MS_AUTH_GRANT_PERMISSION)) {
+            json_t *id = grant_id(&change);
+
+            rc = note_name(grants, json_string_value(id), true, err);
+            json_decref(id);
+        }
+    }
+    return rc;
 }
 
 /* Adds the name in each change with the given action to the set `names`. */
@@ -354,8 +397,10 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
     if (rc == MS_OK && reason != NULL) {
         warn_kept(users, is_user ? "user" : "role", name, NOT_DELETED, reason);
     } else if (rc == MS_OK) {
-        rc = remove_one(users, is_user ? V3_CALL_USER_DELETE : V3_CALL_ROLE_DELETE,
-                        json_pack("{ss}", is_user ? "name" : "role", name), err);
+        const struct ms_auth_change change =
+            change_of(is_user ? MS_AUTH_DELETE_USER : MS_AUTH_DELETE_ROLE, name);
+
+        rc = remove_one(users, &change, err);
     }
     return rc == MS_ENOENT ? MS_OK : rc;
 }
@@ -370,7 +415,7 @@ static int delete_extras(const struct pass *pass, bool is_user, struct buffer ch
     json_t *in_source = json_object();
     json_t *list = NULL;
     int rc =
-        client_call(pass->users->target, CLIENT_IDEMPOTENT,
+        client_call(pass->users->sink->client, CLIENT_IDEMPOTENT,
                     is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &list, err);
     const json_t *names = json_object_get(list, is_user ? "users" : "roles");
 
@@ -392,16 +437,17 @@ static int delete_extras(const struct pass *pass, bool is_user, struct buffer ch
 
 static int write_changes(struct copy_users *users, struct buffer changes, struct ms_err *err)
 {
-    const struct pass pass = {users, users->user_names, users->role_names};
+    const struct pass pass = {users, users->user_names, users->role_names, json_object()};
     json_t *status = NULL;
     struct bytes encoded;
-    int rc = client_call(users->target, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
+    int rc = client_call(users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
                          &status, err);
 
     users->target_has_auth = message_is(status, "enabled");
     users->source_has_auth = false;
     users->user_names = json_object();
     users->role_names = json_object();
+    rc = rc == MS_OK ? collect_grants(changes, pass.grants, err) : rc;
     /* Delete first, because deleting the root role also revokes it from the copied users. */
     rc = rc == MS_OK ? delete_extras(&pass, true, changes, err) : rc;
     rc = rc == MS_OK ? delete_extras(&pass, false, changes, err) : rc;
@@ -428,6 +474,7 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     }
     json_decref(pass.old_users);
     json_decref(pass.old_roles);
+    json_decref(pass.grants);
     json_decref(status);
     return rc;
 }
@@ -437,7 +484,7 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
 /* Writes users->changes to the target, unless the target is known to have them already. */
 static int update_target(struct copy_users *users, struct ms_err *err)
 {
-    const struct copy_source target = {.client = users->target};
+    const struct copy_source target = {.client = users->sink->client};
     uint64_t revision = 0;
     int rc = copy_source_auth_revision(&target, &revision, err);
 
@@ -500,12 +547,16 @@ int copy_users_skip(const struct copy_users *users, struct ms_err *err)
     return rc == MS_EPERM ? MS_OK : rc;
 }
 
-int copy_users_enable(const struct copy_users *users, struct ms_err *err)
+int copy_users_enable(struct copy_users *users, struct ms_err *err)
 {
-    return users->source_has_auth && !users->target_has_auth
-               ? client_call(users->target, CLIENT_ONCE, V3_CALL_AUTH_ENABLE, json_object(), NULL,
-                             err)
-               : MS_OK;
+    static const struct ms_auth_change enable = {.action = MS_AUTH_ENABLE};
+    int rc = MS_OK;
+
+    if (users->source_has_auth && !users->target_has_auth) {
+        rc = copy_sink_write_auth(users->sink, &enable, err);
+        users->target_has_auth = rc == MS_OK;
+    }
+    return rc;
 }
 
 void copy_users_fini(struct copy_users *users)

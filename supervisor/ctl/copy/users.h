@@ -7,12 +7,13 @@
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_USERS_H
 #define METASTORE_SUPERVISOR_CTL_COPY_USERS_H
 
+#include "supervisor/ctl/copy/sink.h"
 #include "supervisor/ctl/copy/source.h"
 
 /* To initialize this struct, set the fields before the blank line and zero the others. */
 struct copy_users {
     const struct copy_source *source;
-    struct client *target;
+    struct copy_sink *sink;
     bool may_replace;              /* If true, the target's own users and roles are replaced. */
     copy_progress_fn *on_download; /* Receives the progress of the snapshot, in bytes. */
     copy_progress_fn *on_write;    /* Receives the number of changes that have been written. */
@@ -45,7 +46,7 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err);
 int copy_users_skip(const struct copy_users *users, struct ms_err *err);
 
 /* Enables authentication in the target if the source had it enabled at the last copy. */
-int copy_users_enable(const struct copy_users *users, struct ms_err *err);
+int copy_users_enable(struct copy_users *users, struct ms_err *err);
 
 /* Frees the struct's memory. */
 void copy_users_fini(struct copy_users *users);

@@ -138,7 +138,7 @@ static enum ms_result_code import_floor(struct machine *m, uint64_t floor)
 static void run_highest_floor(struct machine *m)
 {
     prepare(m);
-    cr_assert_eq(import_floor(m, UINT64_C(1) << 56), MS_RESULT_INVALID);
+    cr_assert_eq(import_floor(m, (UINT64_C(1) << 56) - 1), MS_RESULT_INVALID);
     cr_assert_eq(import_floor(m, MS_IMPORT_NUMBER_MAX + 1), MS_RESULT_INVALID);
     cr_assert_eq(import_floor(m, MS_IMPORT_NUMBER_MAX), MS_RESULT_OK);
     cr_assert_eq(IMPORT(m, KV("a", 9, 3, 0)), MS_RESULT_OK);

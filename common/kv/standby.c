@@ -1,0 +1,69 @@
+#include "common/kv/standby.h"
+
+#include <string.h>
+
+#include "common/le.h"
+
+/* The sizes without the part that has a variable length. */
+#define POSITION_BYTES (MS_STANDBY_POSITION_BYTES_MAX - MS_STANDBY_NEXT_KEY_BYTES_MAX)
+#define STATE_BYTES    (MS_STANDBY_BYTES_MAX - MS_STANDBY_POSITION_BYTES_MAX)
+
+size_t ms_standby_position_encode(const struct ms_standby_position *position, uint8_t *dst)
+{
+    ms_le_put_u64(dst, position->mirror_id);
+    ms_le_put_u64(dst + 8, position->source_id);
+    ms_le_put_u64(dst + 16, position->revision);
+    ms_le_put_u64(dst + 24, position->source_revision);
+    ms_le_put_u64(dst + 32, position->auth_revision);
+    ms_le_put_u32(dst + 40, position->flags);
+    ms_le_put_u32(dst + 44, position->next_key_bytes);
+    memcpy(dst + POSITION_BYTES, position->next_key, position->next_key_bytes);
+    return POSITION_BYTES + (size_t)position->next_key_bytes;
+}
+
+bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
+                                struct ms_standby_position *out)
+{
+    if (len_bytes < POSITION_BYTES || len_bytes > MS_STANDBY_POSITION_BYTES_MAX ||
+        ms_le_get_u32(data + 44) != len_bytes - POSITION_BYTES) {
+        return false;
+    }
+    *out = (struct ms_standby_position){.mirror_id = ms_le_get_u64(data),
+                                        .source_id = ms_le_get_u64(data + 8),
+                                        .revision = ms_le_get_u64(data + 16),
+                                        .source_revision = ms_le_get_u64(data + 24),
+                                        .auth_revision = ms_le_get_u64(data + 32),
+                                        .flags = ms_le_get_u32(data + 40),
+                                        .next_key_bytes = ms_le_get_u32(data + 44)};
+    memcpy(out->next_key, data + POSITION_BYTES, out->next_key_bytes);
+    return (out->flags & ~(uint32_t)MS_STANDBY_FLAGS) == 0;
+}
+
+size_t ms_standby_encode(const struct ms_standby *standby, uint8_t *dst)
+{
+    ms_le_put_u32(dst, standby->role);
+    ms_le_put_u32(dst + 4, standby->staged_parts);
+    ms_le_put_u64(dst + 8, standby->epoch);
+    ms_le_put_u64(dst + 16, standby->synced_ms);
+    ms_le_put_u64(dst + 24, standby->promoted_index);
+    ms_le_put_u64(dst + 32, standby->staged_keys);
+    ms_le_put_u64(dst + 40, standby->staged_bytes);
+    return STATE_BYTES + ms_standby_position_encode(&standby->position, dst + STATE_BYTES);
+}
+
+bool ms_standby_decode(const uint8_t *data, size_t len_bytes, struct ms_standby *out)
+{
+    if (len_bytes < STATE_BYTES || ms_le_get_u32(data) > MS_STANDBY_PROMOTED) {
+        return false;
+    }
+    *out = (struct ms_standby){.role = (enum ms_standby_role)ms_le_get_u32(data),
+                               .staged_parts = ms_le_get_u32(data + 4),
+                               .epoch = ms_le_get_u64(data + 8),
+                               .synced_ms = ms_le_get_u64(data + 16),
+                               .promoted_index = ms_le_get_u64(data + 24),
+                               .staged_keys = ms_le_get_u64(data + 32),
+                               .staged_bytes = ms_le_get_u64(data + 40)};
+    return out->staged_parts <= out->staged_keys && out->staged_keys <= out->staged_bytes &&
+           out->staged_bytes <= MS_STANDBY_STAGED_BYTES_MAX &&
+           ms_standby_position_decode(data + STATE_BYTES, len_bytes - STATE_BYTES, &out->position);
+}

@@ -1,0 +1,95 @@
+/*
+ * The replicated state of a standby: a cluster that rejects the writes of clients, and receives a
+ * continuous copy of another cluster from `metastorectl mirror`. The actions of MS_COMMAND_IMPORT
+ * (common/kv/import.h) change this state.
+ *
+ * The state is stored on disk and returned to the mirror, so the encoding is explicitly
+ * little-endian. Fields are listed as "offset size name":
+ *
+ *   position  0 8 mirror id, 8 8 source id, 16 8 revision, 24 8 source revision,
+ *             32 8 auth revision, 40 4 flags, 44 4 length of the next key, 48 . next key
+ *   state     0 4 role, 4 4 staged parts, 8 8 epoch, 16 8 sync time, 24 8 promotion index,
+ *             32 8 staged keys, 40 8 staged bytes, 48 . position
+ */
+#ifndef METASTORE_COMMON_KV_STANDBY_H
+#define METASTORE_COMMON_KV_STANDBY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/types.h"
+
+#define MS_STANDBY_NEXT_KEY_BYTES_MAX 256
+#define MS_STANDBY_POSITION_BYTES_MAX (48 + MS_STANDBY_NEXT_KEY_BYTES_MAX)
+#define MS_STANDBY_BYTES_MAX          (48 + MS_STANDBY_POSITION_BYTES_MAX)
+
+/* Maximum size of the encoded keys that are staged for one atomic write. */
+#define MS_STANDBY_STAGED_BYTES_MAX (UINT64_C(256) << 20)
+
+/* The numbers of the following two enums are stored on disk. */
+enum ms_standby_role {
+    MS_STANDBY_NEVER = 0, /* the cluster has never been a standby */
+    MS_STANDBY_ACTIVE = 1,
+    MS_STANDBY_PROMOTED = 2,
+};
+
+enum ms_standby_flag {
+    MS_STANDBY_COPYING_KEYS = 1,  /* only the keys before next_key are equal to the source's */
+    MS_STANDBY_COPYING_USERS = 2, /* the users and roles have been changed only in part */
+    MS_STANDBY_DIVERGED = 4,      /* the source has lost changes that the standby has */
+};
+#define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)
+#define MS_STANDBY_FLAGS        (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED)
+
+/* How far the mirror has come. It is written atomically with the keys that it describes. */
+struct ms_standby_position {
+    uint64_t mirror_id;       /* a random number that identifies the mirror process */
+    uint64_t source_id;       /* the source's cluster ID, or 0 if the standby has no source */
+    uint64_t revision;        /* the revision of the source whose keys the standby has */
+    uint64_t source_revision; /* the highest revision of the source that the mirror has seen */
+    uint64_t auth_revision;   /* identifies the source's users and roles that were copied, or 0 */
+    uint32_t flags;           /* a set of enum ms_standby_flag */
+    uint32_t next_key_bytes;  /* 0 if the copy of the keys must start from the beginning */
+    uint8_t next_key[MS_STANDBY_NEXT_KEY_BYTES_MAX];
+};
+
+/* A zeroed struct is the state of a cluster that has never been a standby. */
+struct ms_standby {
+    enum ms_standby_role role;
+    /* Increases whenever a mirror attaches or the role is set. Older mirrors are then rejected. */
+    uint64_t epoch;
+    /*
+     * Unix time of the last moment for which the standby has all of the source's changes. Until a
+     * copy is complete, it is the time at which the cluster became a standby.
+     */
+    uint64_t synced_ms;
+    raft_index promoted_index; /* the log entry of the last promotion, or 0 */
+    uint32_t staged_parts;
+    uint64_t staged_keys;
+    uint64_t staged_bytes;
+    struct ms_standby_position position;
+};
+
+/* Returns the number of the source's revisions that are known but have not been copied. */
+static inline uint64_t ms_standby_lag_revisions(const struct ms_standby_position *position)
+{
+    return position->source_revision > position->revision
+               ? position->source_revision - position->revision
+               : 0;
+}
+
+/* Encodes a position into at most MS_STANDBY_POSITION_BYTES_MAX bytes, and returns their number. */
+size_t ms_standby_position_encode(const struct ms_standby_position *position, uint8_t *dst);
+
+/* Decodes a position that fills the input exactly. Returns false if the input is invalid. */
+bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
+                                struct ms_standby_position *out);
+
+/* Encodes a state into at most MS_STANDBY_BYTES_MAX bytes, and returns their number. */
+size_t ms_standby_encode(const struct ms_standby *standby, uint8_t *dst);
+
+/* Decodes a state that fills the input exactly. Returns false if the input is invalid. */
+bool ms_standby_decode(const uint8_t *data, size_t len_bytes, struct ms_standby *out);
+
+#endif

@@ -1,0 +1,430 @@
+/*
+ * Keeps the state of a standby (common/kv/standby.h), applies the mirror's actions of
+ * MS_COMMAND_IMPORT to it, and rejects the writes of clients.
+ *
+ * Keys that must become visible together but do not fit in one log entry are staged. Each part is
+ * stored as a metadata record, whose name is ENGINE_RECORD_STAGED and the big-endian number of the
+ * part. The value is the body of the command. The last part writes all keys in one revision.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/be.h"
+#include "storaged/apply/private.h"
+#include "storaged/apply/revision_bump.h"
+
+#define PART_NAME_BYTES 5
+
+_Static_assert(MS_STANDBY_BYTES_MAX <= SESSIONS_BODY_MAX, "the state must fit in a session body");
+
+static const uint8_t record_name[] = {ENGINE_RECORD_STANDBY};
+
+/* ---- storage ---- */
+
+static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                size_t value_bytes, struct ms_err *err)
+{
+    (void)name;
+    return name_bytes == sizeof(record_name) && ms_standby_decode(value, value_bytes, ctx)
+               ? MS_OK
+               : ms_err_set(err, MS_ECORRUPT, 0, "cannot decode the standby record");
+}
+
+int apply_standby_load(struct apply *apply, struct ms_err *err)
+{
+    return engine_records_with_prefix(apply->engine, record_name, sizeof(record_name), load,
+                                      &apply->standby, err);
+}
+
+const struct ms_standby *apply_standby(const struct apply *apply)
+{
+    return &apply->standby;
+}
+
+static int store(struct apply_step *step)
+{
+    uint8_t encoded[MS_STANDBY_BYTES_MAX];
+
+    return engine_record_put(step->apply->engine, record_name, sizeof(record_name), encoded,
+                             ms_standby_encode(&step->apply->standby, encoded), step->err);
+}
+
+static int return_state(struct apply_step *step)
+{
+    struct ms_result_writer *bodies = &step->apply->bodies;
+    uint8_t encoded[MS_STANDBY_BYTES_MAX];
+    int rc;
+
+    step->body_offset = bodies->used;
+    step->body_bytes = ms_standby_encode(&step->apply->standby, encoded);
+    bodies->limit = bodies->used + step->body_bytes;
+    rc = ms_result_bytes(bodies, encoded, step->body_bytes);
+    return rc == MS_OK ? MS_OK : ms_err_set(step->err, rc, 0, "out of memory building a result");
+}
+
+/* ---- staged keys ---- */
+
+/* A staged part that has been read. The reader frees `body`. */
+struct part {
+    uint8_t *body;
+    struct ms_import import;
+};
+
+static void name_part(uint32_t number, uint8_t name[PART_NAME_BYTES])
+{
+    name[0] = ENGINE_RECORD_STAGED;
+    ms_be_put_u32(name + 1, number);
+}
+
+static int copy_part(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                     size_t value_bytes, struct ms_err *err)
+{
+    struct part *part = ctx;
+
+    (void)name;
+    if (name_bytes != PART_NAME_BYTES || value_bytes == 0) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "a record of staged keys is invalid");
+    }
+    part->body = malloc(value_bytes);
+    if (part->body == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "out of memory reading staged keys");
+    }
+    memcpy(part->body, value, value_bytes);
+    return ms_import_decode(part->body, value_bytes, &part->import) == MS_RESULT_OK
+               ? MS_OK
+               : ms_err_set(err, MS_ECORRUPT, 0, "cannot decode a record of staged keys");
+}
+
+static int read_part(const struct apply_step *step, uint32_t number, struct part *part)
+{
+    uint8_t name[PART_NAME_BYTES];
+    int rc;
+
+    name_part(number, name);
+    *part = (struct part){.body = NULL};
+    rc = engine_records_with_prefix(step->apply->engine, name, sizeof(name), copy_part, part,
+                                    step->err);
+    return rc == MS_OK && part->import.key_count == 0
+               ? ms_err_set(step->err, MS_ECORRUPT, 0, "a record of staged keys is missing")
+               : rc;
+}
+
+/* A key may change only once in a revision, so the keys must ascend across all parts. */
+static int check_order(struct apply_step *step, struct ms_import import)
+{
+    const struct ms_kv first = ms_import_next_key(&import);
+    struct ms_kv last = {.key = NULL};
+    struct part previous;
+    const int rc = read_part(step, import.mirror.part - 1, &previous);
+
+    for (uint32_t i = 0; rc == MS_OK && i < previous.import.key_count; i++) {
+        last = ms_import_next_key(&previous.import);
+    }
+    if (rc == MS_OK && ms_key_compare(last.key, last.key_bytes, first.key, first.key_bytes) >= 0) {
+        step->outcome.code = MS_RESULT_INVALID;
+    }
+    free(previous.body);
+    return rc;
+}
+
+static uint64_t key_bytes_of(const struct apply_step *step, const struct ms_import *import)
+{
+    return (uint64_t)(step->command->body + step->command->body_bytes - import->next);
+}
+
+static int stage(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_standby *standby = &step->apply->standby;
+    uint8_t name[PART_NAME_BYTES];
+
+    name_part(standby->staged_parts++, name);
+    standby->staged_keys += import->key_count;
+    standby->staged_bytes += key_bytes_of(step, import);
+    return engine_record_put(step->apply->engine, name, sizeof(name), step->command->body,
+                             step->command->body_bytes, step->err);
+}
+
+static int discard_staged(struct apply_step *step)
+{
+    struct ms_standby *standby = &step->apply->standby;
+    uint8_t name[PART_NAME_BYTES];
+    int rc = MS_OK;
+
+    for (uint32_t number = 0; rc == MS_OK && number < standby->staged_parts; number++) {
+        name_part(number, name);
+        rc = engine_record_remove(step->apply->engine, name, sizeof(name), step->err);
+    }
+    standby->staged_parts = 0;
+    standby->staged_keys = 0;
+    standby->staged_bytes = 0;
+    return rc;
+}
+
+int apply_standby_write_staged(struct apply_step *step, uint32_t *sub)
+{
+    int rc = MS_OK;
+
+    for (uint32_t number = 0; rc == MS_OK && number < step->apply->standby.staged_parts; number++) {
+        struct part part;
+
+        rc = read_part(step, number, &part);
+        if (rc == MS_OK) {
+            rc = apply_import_keys(step, part.import, sub);
+        }
+        free(part.body);
+    }
+    return rc == MS_OK ? discard_staged(step) : rc;
+}
+
+/* ---- checks ---- */
+
+static bool may_attach(const struct apply_step *step, const struct ms_import_mirror *mirror)
+{
+    const struct ms_standby *standby = &step->apply->standby;
+    const uint64_t source_id = standby->position.source_id;
+
+    if (standby->role == MS_STANDBY_NEVER) {
+        return step->meta->keys == 0;
+    }
+    return standby->role == MS_STANDBY_ACTIVE &&
+           (source_id == 0 || source_id == mirror->position.source_id) &&
+           (standby->position.flags & MS_STANDBY_DIVERGED) == 0;
+}
+
+static enum ms_result_code check_action(const struct apply_step *step,
+                                        const struct ms_import_mirror *mirror)
+{
+    const struct ms_standby *standby = &step->apply->standby;
+    const bool is_active = standby->role == MS_STANDBY_ACTIVE;
+    const bool is_current = mirror->epoch == standby->epoch;
+
+    switch (mirror->action) {
+    case MS_MIRROR_NONE:
+        return is_active ? MS_RESULT_STANDBY : MS_RESULT_OK;
+    case MS_MIRROR_READ:
+    case MS_MIRROR_DEMOTE:
+        return MS_RESULT_OK;
+    case MS_MIRROR_ATTACH:
+        return is_current && may_attach(step, mirror) ? MS_RESULT_OK : MS_RESULT_FENCED;
+    case MS_MIRROR_WRITE:
+    case MS_MIRROR_STAGE:
+    case MS_MIRROR_AUTH:
+        return is_active && is_current &&
+                       (mirror->part == 0 || mirror->part == standby->staged_parts)
+                   ? MS_RESULT_OK
+                   : MS_RESULT_FENCED;
+    case MS_MIRROR_PROMOTE:
+        return is_active && (standby->position.flags & MS_STANDBY_INCONSISTENT) != 0
+                   ? MS_RESULT_INCONSISTENT
+                   : MS_RESULT_OK;
+    case MS_MIRROR_FORCE_PROMOTE:
+        break;
+    }
+    return MS_RESULT_OK;
+}
+
+int apply_standby_estimate(struct apply_step *step, const struct ms_import *import,
+                           struct engine_batch_size *batch_size)
+{
+    const struct ms_import_mirror *mirror = &import->mirror;
+    const struct ms_standby *standby = &step->apply->standby;
+    const uint64_t staged_bytes = mirror->part > 0 ? standby->staged_bytes : 0;
+
+    step->outcome.code = check_action(step, mirror);
+    if (step->outcome.code != MS_RESULT_OK || mirror->action == MS_MIRROR_NONE) {
+        return MS_OK;
+    }
+    if (mirror->action == MS_MIRROR_STAGE &&
+        staged_bytes + key_bytes_of(step, import) > MS_STANDBY_STAGED_BYTES_MAX) {
+        step->outcome.code = MS_RESULT_TOO_MANY_OPS;
+        return MS_OK;
+    }
+    batch_size->operations += 1 + (size_t)standby->staged_parts;
+    batch_size->bytes += MS_STANDBY_BYTES_MAX;
+    if (mirror->action == MS_MIRROR_AUTH) {
+        batch_size->operations += ms_auth_count_affected(&step->apply->auth, &mirror->auth_change);
+        batch_size->bytes += MS_AUTH_HEADER_BYTES;
+    }
+    if (mirror->action == MS_MIRROR_WRITE && mirror->part > 0) {
+        /* Only a key with a lease needs more than the two operations of a range deletion. */
+        const size_t factor = lease_table_count(step->apply->lease_table) > 0 ? 2 : 1;
+
+        batch_size->operations += 2 * factor * standby->staged_keys;
+        batch_size->bytes += factor * staged_bytes;
+    }
+    return mirror->part > 0 ? check_order(step, *import) : MS_OK;
+}
+
+static bool changes_keys(const struct apply_step *step)
+{
+    const struct ms_op_tree *tree = &step->apply->tree;
+
+    /* A later step rejects an operation that cannot be decoded. */
+    if (apply_op_decode(step->apply, step->command) != MS_RESULT_OK) {
+        return false;
+    }
+    for (size_t i = 0; i < tree->op_count; i++) {
+        if (tree->ops[i].kind == MS_OP_PUT || tree->ops[i].kind == MS_OP_DELETE_RANGE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Logins and `auth reset-root` must work in a standby too. */
+static bool changes_users(const struct ms_command *command)
+{
+    struct ms_auth_change change;
+
+    return command->user != MS_USER_SYSTEM &&
+           ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK &&
+           change.action != MS_AUTH_ADD_TOKEN_KEY;
+}
+
+bool apply_standby_forbids(const struct apply_step *step)
+{
+    switch (step->command->kind) {
+    case MS_COMMAND_OP:
+        return changes_keys(step);
+    case MS_COMMAND_AUTH:
+        return changes_users(step->command);
+    case MS_COMMAND_PUT:
+    case MS_COMMAND_DELETE:
+    case MS_COMMAND_LEASE_GRANT:
+    case MS_COMMAND_LEASE_REVOKE:
+    case MS_COMMAND_LEASE_RENEW:
+    case MS_COMMAND_LEASE_EXPIRE:
+    case MS_COMMAND_LEASE_CHECKPOINT:
+        return true;
+    case MS_COMMAND_IMPORT: /* check_action() decides. */
+    case MS_COMMAND_COMPACT:
+    case MS_COMMAND_ALARM:
+    case MS_COMMAND_CLUSTER_VERSION:
+    case MS_COMMAND_STATE_CHECK:
+        break;
+    }
+    return false;
+}
+
+/* ---- actions ---- */
+
+static void become_standby(struct apply_step *step, const struct ms_import_mirror *mirror)
+{
+    struct ms_standby *standby = &step->apply->standby;
+
+    if (standby->role != MS_STANDBY_ACTIVE) {
+        standby->role = MS_STANDBY_ACTIVE;
+        standby->synced_ms = mirror->time_ms;
+        standby->position = (struct ms_standby_position){.flags = 0};
+        apply_events_on_standby(step);
+    }
+    standby->epoch++;
+}
+
+static void attach(struct apply_step *step, const struct ms_import_mirror *mirror)
+{
+    struct ms_standby_position *position = &step->apply->standby.position;
+
+    become_standby(step, mirror);
+    if (position->source_id == 0) {
+        *position = (struct ms_standby_position){.source_id = mirror->position.source_id,
+                                                 .flags = MS_STANDBY_INCONSISTENT};
+    }
+    position->mirror_id = mirror->position.mirror_id;
+}
+
+static void demote(struct apply_step *step, const struct ms_import_mirror *mirror)
+{
+    struct ms_standby_position *position = &step->apply->standby.position;
+
+    become_standby(step, mirror);
+    *position = (struct ms_standby_position){.mirror_id = mirror->position.mirror_id,
+                                             .flags = position->flags & MS_STANDBY_INCONSISTENT};
+}
+
+static void promote(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_standby *standby = &step->apply->standby;
+    const struct revision_bump_promotion promotion = {.revision = step->meta->revision,
+                                                      .min_revision = import->floor,
+                                                      .synced_ms = standby->synced_ms,
+                                                      .wall_ms = import->mirror.time_ms};
+
+    apply_import_raise(step, revision_bump_after_promotion(&promotion));
+    standby->role = MS_STANDBY_PROMOTED;
+    standby->promoted_index = step->index;
+    standby->epoch++;
+    apply_events_on_standby(step);
+}
+
+static int write_batch(struct apply_step *step, const struct ms_import *import)
+{
+    struct ms_standby *standby = &step->apply->standby;
+
+    /* Leases are written before the keys that need them, so they do not move the position. */
+    if (import->lease_count == 0) {
+        standby->position = import->mirror.position;
+        if (import->mirror.time_ms != 0) {
+            standby->synced_ms = import->mirror.time_ms;
+        }
+    }
+    return apply_import_batch(step, import);
+}
+
+static int change_user(struct apply_step *step, const struct ms_auth_change *change)
+{
+    const struct ms_auth_row *user =
+        ms_auth_find(&step->apply->auth, MS_AUTH_ADD_USER, change->name);
+
+    step->apply->standby.position.flags |= MS_STANDBY_COPYING_USERS;
+    /* Setting the same password again would invalidate the user's tokens. */
+    if (change->action == MS_AUTH_CHANGE_PASSWORD && user != NULL &&
+        ms_auth_bytes_compare(user->value.argument, change->argument) == 0) {
+        return MS_OK;
+    }
+    return apply_auth_change(step, change);
+}
+
+static int run_action(struct apply_step *step, const struct ms_import *import)
+{
+    switch (import->mirror.action) {
+    case MS_MIRROR_WRITE:
+        return write_batch(step, import);
+    case MS_MIRROR_STAGE:
+        return stage(step, import);
+    case MS_MIRROR_AUTH:
+        return change_user(step, &import->mirror.auth_change);
+    case MS_MIRROR_ATTACH:
+        attach(step, &import->mirror);
+        break;
+    case MS_MIRROR_DEMOTE:
+        demote(step, &import->mirror);
+        break;
+    case MS_MIRROR_PROMOTE:
+    case MS_MIRROR_FORCE_PROMOTE:
+        promote(step, import);
+        break;
+    case MS_MIRROR_NONE:
+    case MS_MIRROR_READ:
+        break;
+    }
+    return return_state(step);
+}
+
+int apply_standby_action(struct apply_step *step, const struct ms_import *import)
+{
+    const enum ms_mirror_action action = import->mirror.action;
+    const bool is_promotion = action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE;
+    int rc;
+
+    if (action == MS_MIRROR_READ ||
+        (is_promotion && step->apply->standby.role != MS_STANDBY_ACTIVE)) {
+        return return_state(step);
+    }
+    /* Any other action abandons the staged keys. The leases that they name thus still exist. */
+    rc = import->mirror.part == 0 ? discard_staged(step) : MS_OK;
+    if (rc == MS_OK) {
+        rc = run_action(step, import);
+    }
+    return rc == MS_OK ? store(step) : rc;
+}

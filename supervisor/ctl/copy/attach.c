@@ -1,0 +1,226 @@
+#include "supervisor/ctl/copy/attach.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "supervisor/ctl/copy/standby.h"
+
+#define DEMOTE_ADVICE "run \"metastorectl mirror demote\" on it first"
+
+/* The history check compares at most this many changes of the last copied revision. */
+#define CHANGES_COMPARED_MAX 16
+
+/* Some revisions have no changes. The history check therefore waits for them only this long. */
+#define CHANGES_WAIT_MS 2000
+
+static int reject_diverged(uint64_t revision, struct ms_err *err)
+{
+    return ms_err_set(err, MS_EBUSY, 0,
+                      "the source has lost changes that the standby has copied up to revision "
+                      "%" PRIu64 "; it was probably restored or created again. Promote the "
+                      "standby to keep its data. To overwrite it instead, " DEMOTE_ADVICE,
+                      revision);
+}
+
+/* ---- attaching ---- */
+
+static int check_still_attached(const struct copy_attachment *attachment,
+                                const struct ms_standby *standby, struct ms_err *err)
+{
+    const char *reason = NULL;
+
+    if (standby->role == MS_STANDBY_PROMOTED) {
+        reason = "the standby has been promoted";
+    } else if (standby->position.source_id == 0) {
+        reason = "the target has been demoted or replaced";
+    } else if (standby->position.mirror_id != attachment->mirror_id) {
+        reason = "another mirror has taken over the standby";
+    }
+    return reason != NULL ? ms_err_set(err, MS_EEXIST, 0, "this mirror is fenced: %s", reason)
+                          : MS_OK;
+}
+
+static int check_target(struct copier *copier, const struct ms_standby *standby, uint64_t source_id,
+                        struct ms_err *err)
+{
+    const struct ms_standby_position *position = &standby->position;
+    int rc;
+
+    if (standby->role == MS_STANDBY_PROMOTED) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target has been promoted; to overwrite its data with the "
+                          "source's, " DEMOTE_ADVICE);
+    }
+    if (position->source_id != 0 && position->source_id != source_id) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target is a standby of cluster %" PRIx64 ", but the source is "
+                          "cluster %" PRIx64 "; a restored source also has a new ID. To "
+                          "overwrite the target with this source, " DEMOTE_ADVICE,
+                          position->source_id, source_id);
+    }
+    if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
+        return reject_diverged(position->revision, err);
+    }
+    if (standby->role == MS_STANDBY_ACTIVE) {
+        return MS_OK;
+    }
+    rc = copier_check_distinct(copier, err);
+    if (rc == MS_OK) {
+        rc = copier_count(copier, err);
+    }
+    return rc == MS_OK && copier->keys > 0 ? ms_err_set(err, MS_EBUSY, 0,
+                                                        "the target already has %" PRIu64
+                                                        " keys; to overwrite them, " DEMOTE_ADVICE,
+                                                        copier->keys)
+                                           : rc;
+}
+
+/* Rejects a source that could lead back to the target, or whose data could be incomplete. */
+static int check_source(struct client *client, const struct copy_standby *target,
+                        uint64_t source_id, struct ms_err *err)
+{
+    /* copier_check_distinct() cannot tell a standby apart, because it cannot grant a lease there.
+     */
+    const bool may_be_target =
+        source_id == target->cluster_id && target->state.role == MS_STANDBY_ACTIVE;
+    struct copy_standby source = {.revision = 0};
+    const int rc = copy_standby_read(client, &source, err);
+
+    /* An etcd has no standby state. A user without the root role or a full disk hides the state. */
+    if (rc == MS_EVERSION || ((rc == MS_EPERM || rc == MS_EINVAL) && !may_be_target)) {
+        return MS_OK;
+    }
+    if (rc != MS_OK || source.state.role != MS_STANDBY_ACTIVE) {
+        return rc;
+    }
+    if (may_be_target && source.state.position.mirror_id == target->state.position.mirror_id) {
+        return ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster");
+    }
+    if (source.state.position.source_id != 0 ||
+        (source.state.position.flags & MS_STANDBY_INCONSISTENT) != 0) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the source is itself a standby; promote it first, or mirror its source");
+    }
+    return MS_OK;
+}
+
+int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
+{
+    struct copier *copier = attachment->copier;
+    struct ms_import request = {
+        .mirror = {.action = MS_MIRROR_ATTACH, .position.mirror_id = attachment->mirror_id}};
+    struct copy_standby target = {.revision = 0};
+    struct page source = {.revision = 0};
+    /* Read the target first, so that a fenced mirror stops even if the source is gone. */
+    int rc = copy_standby_read(copier->sink.client, &target, err);
+
+    if (rc == MS_OK && attachment->was_attached) {
+        rc = check_still_attached(attachment, &target.state, err);
+    }
+    copier->source.client->cluster_id = 0;
+    if (rc == MS_OK && target.state.role != MS_STANDBY_PROMOTED) {
+        rc = copy_source_probe(&copier->source, &source, err);
+        copier->source.client->cluster_id = source.cluster_id;
+        if (rc == MS_OK) {
+            rc = check_source(copier->source.client, &target, source.cluster_id, err);
+        }
+    }
+    if (rc == MS_OK) {
+        rc = check_target(copier, &target.state, source.cluster_id, err);
+    }
+    if (rc == MS_OK) {
+        request.mirror.epoch = target.state.epoch;
+        request.mirror.position.source_id = source.cluster_id;
+        rc = copy_standby_call(copier->sink.client, &request, &target, err);
+    }
+    if (rc == MS_OK) {
+        attachment->was_attached = true;
+        attachment->synced_ms = target.state.synced_ms;
+        copier->sink.epoch = target.state.epoch;
+        copier->sink.position = target.state.position;
+    }
+    return rc;
+}
+
+/* ---- the source's history ---- */
+
+int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err)
+{
+    struct copy_sink *sink = &attachment->copier->sink;
+    int rc;
+
+    sink->position.flags |= MS_STANDBY_DIVERGED;
+    rc = copy_sink_raise(sink, err);
+    return rc == MS_OK ? reject_diverged(sink->position.revision, err) : rc;
+}
+
+static int compare_counts(struct copier *copier, bool *is_same, struct ms_err *err)
+{
+    json_t *request = message_with(message_prefix(copier->source.prefix), "revision",
+                                   message_number(copier->sink.position.revision));
+    struct page page = {.total = 0};
+    int rc = scan_page(copier->source.client, message_with(request, "count_only", json_true()),
+                       &page, err);
+
+    if (rc == MS_OK) {
+        rc = copier_count(copier, err);
+    }
+    *is_same = page.total == copier->keys;
+    records_fini(&page.records);
+    return rc;
+}
+
+static int compare_change(struct client *target, const struct record *change, bool *is_same,
+                          struct ms_err *err)
+{
+    struct page page = {.total = 0};
+    const int rc = scan_page(target, message_key(change->key), &page, err);
+
+    *is_same = page.records.count == 0
+                   ? change->is_deletion
+                   : !change->is_deletion &&
+                         page.records.at[0].create_revision == change->create_revision &&
+                         bytes_compare(page.records.at[0].value, change->value) == 0;
+    records_fini(&page.records);
+    return rc;
+}
+
+/* Checks that the standby has what the source now reports as the changes of the position. */
+static int compare_last_changes(struct copier *copier, bool *is_same, struct ms_err *err)
+{
+    const uint64_t revision = copier->sink.position.revision;
+    struct client_watcher watcher;
+    const struct records *changes = &watcher.changes;
+    int rc;
+
+    client_watcher_init(&watcher, copier->source.client, message_prefix(copier->source.prefix),
+                        revision);
+    rc = client_watcher_next(&watcher, ms_clock_add_ms(ms_clock_now(), CHANGES_WAIT_MS), err);
+    for (size_t i = 0; rc == MS_OK && *is_same && i < MIN(changes->count, CHANGES_COMPARED_MAX) &&
+                       changes->at[i].mod_revision == revision;
+         i++) {
+        rc = compare_change(copier->sink.client, &changes->at[i], is_same, err);
+    }
+    client_watcher_fini(&watcher);
+    return rc == MS_EAGAIN ? MS_OK : rc;
+}
+
+int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err)
+{
+    struct copier *copier = attachment->copier;
+    const struct ms_standby_position *position = &copier->sink.position;
+    struct page now = {.revision = 0};
+    int rc = copy_source_probe(&copier->source, &now, err);
+    bool is_same = now.revision >= position->revision;
+
+    /* Every store starts at revision 1 without keys, so there is nothing to compare until then. */
+    if (rc == MS_OK && is_same && position->revision > 1 &&
+        (position->flags & MS_STANDBY_COPYING_KEYS) == 0) {
+        rc = compare_counts(copier, &is_same, err);
+        if (rc == MS_OK && is_same) {
+            rc = compare_last_changes(copier, &is_same, err);
+        }
+    }
+    return rc == MS_OK && !is_same ? copy_attach_diverge(attachment, err) : rc;
+}

@@ -1,0 +1,41 @@
+/*
+ * Attaches a mirror to a standby. It checks that the source and the target belong together, takes
+ * the standby over from any other mirror, and reads the position from which to continue.
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_ATTACH_H
+#define METASTORE_SUPERVISOR_CTL_COPY_ATTACH_H
+
+#include "supervisor/ctl/copy/copier.h"
+
+/* To initialize this struct, set `copier` and `mirror_id`, and zero the other fields. */
+struct copy_attachment {
+    struct copier *copier;
+    uint64_t mirror_id;
+    bool was_attached;  /* True once this mirror has been attached. */
+    uint64_t synced_ms; /* The standby's ms_standby.synced_ms at the last attachment. */
+};
+
+/*
+ * Starts a new epoch, so that no earlier write of any mirror can take effect later. Sets the epoch
+ * and the position of the copier's sink. Returns the errors of client_call(), or:
+ *
+ *   MS_EBUSY    The target must not be a standby of this source. The error says what to do.
+ *   MS_EEXIST   The standby was promoted, demoted or taken over since this mirror last attached.
+ *   MS_EPEER    The standby's state changed during the call. The caller can try again.
+ */
+int copy_attach(struct copy_attachment *attachment, struct ms_err *err);
+
+/*
+ * Checks that the source still has the history that the standby has copied. It does not after a
+ * restore that keeps the cluster ID. Returns MS_ECOMPACTED if the source has compacted the
+ * position, or the result of copy_attach_diverge().
+ */
+int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err);
+
+/*
+ * Records in the standby that the source has lost changes, so that no mirror can overwrite the
+ * standby's data until an operator allows it. Returns MS_EBUSY, or the error of the write.
+ */
+int copy_attach_diverge(struct copy_attachment *attachment, struct ms_err *err);
+
+#endif

@@ -1,0 +1,126 @@
+/*
+ * Also implements the commands `metastorectl mirror promote` and `metastorectl mirror demote`.
+ */
+#include "supervisor/ctl/copy/standby.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/random.h>
+
+#include "common/clock.h"
+#include "supervisor/ctl/copy/commands.h"
+
+static enum v3_call_id method_of(enum ms_mirror_action action)
+{
+    if (action == MS_MIRROR_PROMOTE || action == MS_MIRROR_FORCE_PROMOTE) {
+        return V3_CALL_PROMOTE_STANDBY;
+    }
+    return action == MS_MIRROR_DEMOTE ? V3_CALL_DEMOTE_CLUSTER : V3_CALL_MIRROR;
+}
+
+int copy_standby_call(struct client *client, const struct ms_import *request,
+                      struct copy_standby *out, struct ms_err *err)
+{
+    uint8_t position[MS_STANDBY_POSITION_BYTES_MAX];
+    struct v3_import_mirror mirror = {
+        .action = request->mirror.action,
+        .epoch = request->mirror.epoch,
+        .position = {position, ms_standby_position_encode(&request->mirror.position, position)}};
+    const struct v3_import_request message = {.floor = request->floor, .mirror = &mirror};
+    const struct v3_import_response *response;
+    const int rc =
+        client_invoke(client, CLIENT_IDEMPOTENT, method_of(request->mirror.action), &message, err);
+
+    if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
+        return ms_err_set(err, MS_EVERSION, 0,
+                          "%s cannot be a standby; it must be a metastore cluster at cluster "
+                          "version 3 or later",
+                          client->endpoints[client->current]);
+    }
+    if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
+        return ms_err_set(err, rc, 0, "permission denied: the user of %s needs the root role",
+                          client->endpoints[client->current]);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    response = client->response.fields;
+    if (response->header == NULL ||
+        !ms_standby_decode(response->standby.data, response->standby.len_bytes, &out->state)) {
+        return ms_err_set(err, MS_EPROTO, 0, "%s sent an invalid standby state",
+                          client->endpoints[client->current]);
+    }
+    out->cluster_id = response->header->cluster_id;
+    out->revision = message_header_revision(response->header);
+    return MS_OK;
+}
+
+int copy_standby_read(struct client *client, struct copy_standby *out, struct ms_err *err)
+{
+    static const struct ms_import request = {.mirror.action = MS_MIRROR_READ};
+
+    return copy_standby_call(client, &request, out, err);
+}
+
+int copy_standby_new_id(uint64_t *id, struct ms_err *err)
+{
+    return getrandom(id, sizeof(*id), 0) == (ssize_t)sizeof(*id)
+               ? MS_OK
+               : ms_err_set(err, MS_EIO, errno, "cannot get a random number");
+}
+
+/* ---- commands ---- */
+
+int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
+{
+    const bool is_forced = arguments_has(ctx->arguments, OPTION_FORCE);
+    const struct ms_import request = {.floor = ctx->arguments->number[OPTION_MIN_REVISION],
+                                      .mirror.action =
+                                          is_forced ? MS_MIRROR_FORCE_PROMOTE : MS_MIRROR_PROMOTE};
+    struct copy_standby standby = {.revision = 0};
+    const int rc = copy_standby_call(&ctx->client, &request, &standby, err);
+
+    if (rc == MS_EINVAL && message_error_has(err, "standby is inconsistent")) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "cannot promote the standby: it is inconsistent, because a copy of the "
+                          "source is incomplete; let the mirror finish, or use --force to accept "
+                          "missing and outdated data");
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (standby.state.role != MS_STANDBY_PROMOTED) {
+        return ms_err_set(err, MS_EINVAL, 0, "cannot promote %s: the cluster is not a standby",
+                          ctx->client.endpoints[ctx->client.current]);
+    }
+    if (standby.revision <= request.floor) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "cannot apply --min-revision: the cluster was promoted earlier; run "
+                          "\"mirror demote\", and then promote it again");
+    }
+    if ((standby.state.position.flags & MS_STANDBY_INCONSISTENT) != 0) {
+        (void)fputs("warning: the copy was incomplete, so keys or users may be missing or "
+                    "outdated\n",
+                    stderr);
+    }
+    output_fields(&ctx->output, json_pack("{ss so so}", "state", "promoted", "revision",
+                                          message_number(standby.revision), "source_revision",
+                                          message_number(standby.state.position.revision)));
+    return MS_OK;
+}
+
+int ctl_mirror_demote(struct command_context *ctx, struct ms_err *err)
+{
+    struct ms_import request = {.mirror.action = MS_MIRROR_DEMOTE};
+    struct copy_standby standby = {.revision = 0};
+    int rc = copy_standby_new_id(&request.mirror.position.mirror_id, err);
+
+    if (rc == MS_OK) {
+        rc = copy_standby_call(&ctx->client, &request, &standby, err);
+    }
+    if (rc == MS_OK) {
+        output_fields(&ctx->output, json_pack("{ss so}", "state", "demoted", "revision",
+                                              message_number(standby.revision)));
+    }
+    return rc;
+}

@@ -1,0 +1,31 @@
+/*
+ * Reads and changes the standby state of a cluster (common/kv/standby.h). The functions return the
+ * same errors as client_call().
+ */
+#ifndef METASTORE_SUPERVISOR_CTL_COPY_STANDBY_H
+#define METASTORE_SUPERVISOR_CTL_COPY_STANDBY_H
+
+#include "common/kv/import.h"
+#include "supervisor/ctl/client/client.h"
+
+struct copy_standby {
+    struct ms_standby state;
+    uint64_t cluster_id;
+    uint64_t revision; /* The cluster's own revision. */
+};
+
+/*
+ * Sends a batch without items whose mirror action returns the standby state, and stores that state
+ * in *out. Returns MS_EVERSION if the cluster cannot be a standby, and MS_EPEER if the epoch or the
+ * role does not allow the action.
+ */
+int copy_standby_call(struct client *client, const struct ms_import *request,
+                      struct copy_standby *out, struct ms_err *err);
+
+/* Like copy_standby_call(), for the action that changes nothing. */
+int copy_standby_read(struct client *client, struct copy_standby *out, struct ms_err *err);
+
+/* Chooses a random value for ms_standby_position.mirror_id. Returns MS_EIO on failure. */
+int copy_standby_new_id(uint64_t *id, struct ms_err *err);
+
+#endif

@@ -1,0 +1,65 @@
+"""A source and a standby, and functions that start and observe `metastorectl mirror`."""
+import json
+import re
+import subprocess
+
+from fixture import CTL, ApiCase, Process, until
+
+
+class MirrorCase(ApiCase):
+    """self.node is the standby, and the default endpoint of commands."""
+
+    def start_pair(self, *options, source=()):
+        self.source, = self.start_cluster(1, *source)
+        self.node, = self.start_cluster(1, *options)
+
+    def at_source(self, *args, **options):
+        return self.raw("-e", self.source.url, *args, **options)
+
+    def start_mirror(self, *args, source=None):
+        """Starts a mirror. Its warnings and errors appear between its lines of output."""
+        command = (CTL, "mirror", "--from", source or self.source.url, *args)
+        mirror = self.enterContext(Process(command, bufsize=0, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                           env=self.env, cwd=self.dir))
+        self.addCleanup(mirror.kill)
+        return mirror
+
+    def expect(self, mirror, pattern):
+        """Reads the mirror's output up to a matching line, and returns all lines that were read."""
+        lines = []
+        while not lines or not re.search(pattern, lines[-1]):
+            lines.append(mirror.line())
+            self.assertTrue(lines[-1], f"the mirror ended without printing {pattern}: {lines}")
+        return "\n".join(lines)
+
+    def follow(self, *args, **options):
+        mirror = self.start_mirror(*args, **options)
+        mirror.startup = self.expect(mirror, "^state following")
+        return mirror
+
+    def once(self, *args, source=None, **options):
+        return self.ctl("mirror", "--once", "--from", source or self.source.url, *args, **options)
+
+    def standby(self):
+        return self.status()["node"].get("standby")
+
+    def wait_for(self, revision):
+        until(lambda: (state := self.standby()) and state["source_revision"] >= int(revision)
+              and not state["inconsistent"])
+
+    def keys(self, url, *options):
+        """Returns everything about the keys that a standby preserves."""
+        return [key | {"mod_revision": 0} for key in self.json("-e", url, *options, "list")]
+
+    def assert_mirrored(self):
+        self.assertEqual(self.keys(self.node.url), self.keys(self.source.url))
+
+    def post(self, node, path, **fields):
+        return json.loads(self.execute("curl", "-fsS", "--noproxy", "*", f"{node.url}/v3/{path}", "-d", "@-",
+                                       stdin=json.dumps(fields)))
+
+    def restart(self, node, *options):
+        """Starts a killed node again. Options override the earlier ones."""
+        again = self.start_server(*node.args, *options)
+        again.url, again.socket = node.url, node.socket
+        return again

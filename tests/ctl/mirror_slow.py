@@ -1,0 +1,366 @@
+"""Failures and rare paths of a standby. `make test-mirror` runs these tests."""
+import json
+import os
+import pathlib
+import re
+import threading
+import time
+import unittest
+
+from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, as_export, b64, needs_etcd, until
+from mirror_fixture import MirrorCase
+from proxy import grpc_error, proxy
+
+GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby.md"
+MIRROR_CALL = "/metastorepb.Migration/Mirror"
+
+
+class Interruptions(MirrorCase):
+    def fill(self, count, value="v"):
+        self.at_source("import", stdin=as_export((f"/many/{number:06}", value) for number in range(count)))
+
+    def interrupt(self, calls):
+        """Runs a mirror whose writes to the standby fail after the given number of calls."""
+        with proxy(self.node, False, grpc_error(3, "injected"), MIRROR_CALL, skip=calls) as url:
+            self.once("-e", url, status=FAILED)
+
+    def sent_by_source(self):
+        metrics = self.execute("curl", "-fsS", "--noproxy", "*", f"{self.source.url}/metrics")
+        return int(re.search(r"^etcd_network_client_grpc_sent_bytes_total (\d+)$", metrics, re.M)[1])
+
+    def compact_source(self):
+        self.post(self.source, "kv/compaction", revision=self.at_source("put", "/compacted", ""))
+
+    def test_outages_of_either_side_are_retried(self):
+        self.start_pair()
+        mirror = self.follow("--timeout=2", "--interval=1")
+        self.kill(self.source)
+        self.expect(mirror, r"^state retrying.*lag_seconds [3-9]")
+        self.source = self.restart(self.source)
+        self.wait_for(self.at_source("put", "/a", ""))
+
+        self.kill(self.node)
+        self.expect(mirror, f"trying again.*{self.node.url}")
+        last = self.at_source("put", "/b", "")
+        self.node = self.restart(self.node)
+        self.wait_for(last)
+        self.assert_mirrored()
+
+        self.kill(self.source)
+        self.expect(mirror, f"trying again.*{self.source.url}")
+        mirror.terminate()
+        self.expect(mirror, "^state stopped")
+        self.assertEqual(mirror.status(), 0)
+
+    def test_a_write_with_an_unknown_outcome_is_applied_once(self):
+        self.start_pair()
+        self.at_source("put", "/k", "1")
+        self.once()
+        for forward in (True, False):
+            self.at_source("put", "/k", str(forward))
+            # The calls are: read the state, attach, raise the revision, and write the key.
+            with proxy(self.node, forward, None, MIRROR_CALL, skip=3) as url:
+                self.once("-e", url)
+            self.assert_mirrored()
+
+    def test_two_mirrors_and_kills_under_load_never_split_a_transaction(self):
+        self.start_pair()
+        done = threading.Event()
+
+        def write():
+            for number in range(1 << 30):
+                if done.is_set():
+                    return
+                self.post(self.source, "kv/txn", success=[
+                    {"request_put": {"key": b64(key), "value": b64(str(number))}} for key in ("/t/a", "/t/b")])
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        self.addCleanup(writer.join)
+        self.addCleanup(done.set)
+        older = self.follow()
+        for round_number in range(4):
+            if round_number % 2:
+                older.kill()
+            newer = self.follow()
+            self.assertNotIn("copying", newer.startup)
+            if round_number % 2 == 0:
+                self.expect(older, "another mirror has taken over")
+                self.assertEqual(older.status(), CONDITION)
+            for _ in range(5):
+                self.assertLessEqual(len({(key["value"], key["mod_revision"]) for key in self.json("list", "/t/")}), 1)
+            older = newer
+        done.set()
+        writer.join()
+        self.wait_for(self.at_source("put", "/end", ""))
+        self.assert_mirrored()
+
+    def large_transactions_are_atomic(self, *options):
+        self.start_pair("--max-request-bytes=64K", *options)
+        self.fill(6000)
+        self.once()
+        before = self.status()["node"]["revision"]
+        self.at_source("del", "/many/", "--prefix")
+        self.interrupt(4)  # after the first part of the deletion
+        self.kill(self.node)
+        self.node = self.restart(self.node)
+        self.assertEqual(self.raw("list", "--count"), "6000")
+        self.once()
+        self.assertEqual((self.raw("list", "--count"), self.status()["node"]["revision"]), ("0", before + 1))
+
+        self.post(self.source, "kv/txn", success=[
+            {"request_put": {"key": b64(f"/big/{number}"), "value": b64("v" * 60_000)}} for number in range(20)])
+        self.once()
+        self.assertEqual({key["mod_revision"] for key in self.json("list")}, {before + 2})
+        self.assert_mirrored()
+
+    def test_large_transactions_are_atomic_in_memory(self):
+        self.large_transactions_are_atomic()
+
+    @unittest.skipIf(os.environ.get("ROCKSDB") == "0", "built without RocksDB")
+    def test_large_transactions_are_atomic_in_rocksdb(self):
+        self.large_transactions_are_atomic("--storage=rocksdb")
+
+    def test_the_largest_value_is_copied_and_a_larger_one_is_named(self):
+        self.start_pair("--max-request-bytes=16K", source=["--max-request-bytes=64K"])
+        self.at_source("put", "a", stdin="v" * (16 * 1024 - 16))
+        self.once()
+        self.at_source("put", "too/large", stdin="v" * 20_000)
+        self.once(status=FAILED)
+        self.assertRegex(self.stderr, "too/large.*--max-request-bytes")
+        self.kill(self.node)
+        self.node = self.restart(self.node, "--max-request-bytes=64K")
+        self.once()
+        self.assert_mirrored()
+
+    def test_an_interrupted_copy_is_inconsistent_and_resumes(self):
+        self.start_pair()
+        self.fill(3000)
+        self.fill(20, "v" * 50_000)
+        self.interrupt(6)  # after the first page, which has the large values
+        self.assertTrue(0 < int(self.raw("list", "--count")) < 3000)
+        self.assertIn("inconsistent", self.ctl("status"))
+        self.assertEqual(self.metric("metastore_standby_inconsistent"), 1)
+        self.ctl("mirror", "promote", status=CONDITION)
+        self.assertIn("--force", self.stderr)
+        self.at_source("del", "/many/000000")
+        self.at_source("put", "/many/002999", "changed")
+        sent = self.sent_by_source()
+        self.once()
+        self.assertLess(self.sent_by_source() - sent, 500_000)
+        self.assert_mirrored()
+        self.assertFalse(self.standby()["inconsistent"])
+
+    def test_a_standby_behind_the_compaction_is_resynchronized(self):
+        self.start_pair()
+        for key in ("/deleted", "/changed", "/recreated", "/recreated", "/same", "/restored"):
+            self.at_source("put", key, "1")
+        self.once()
+        same = self.json("get", "/same")
+        for line in ("del /deleted", "put /changed 2", "del /recreated", "put /recreated 1", "put /restored 2",
+                     "put /restored 1"):
+            self.at_source(*line.split())
+        self.compact_source()
+        mirror = self.follow()
+        self.assertRegex(mirror.startup, "(?s)comparing all keys again.*compacted.*state copying")
+        self.assert_mirrored()
+        self.assertEqual(self.json("get", "/same"), same)
+
+    def test_an_incomplete_resynchronization_is_promoted_only_by_force(self):
+        self.start_pair()
+        self.fill(1)
+        self.once()
+        self.fill(3000)
+        self.compact_source()
+        self.interrupt(5)
+        self.ctl("mirror", "promote", status=CONDITION)
+        self.ctl("mirror", "promote", "--force")
+        self.assertIn("incomplete", self.stderr)
+        self.ctl("put", "k", "v")
+
+
+class Sources(MirrorCase):
+    def test_another_source_or_a_target_with_keys_needs_a_demotion(self):
+        self.start_pair()
+        self.at_source("put", "/first", "")
+        self.ctl("put", "/own", "")
+        self.once(status=CONDITION)
+        self.assertIn("already has 1 keys", self.stderr)
+        self.ctl("mirror", "demote")
+        self.once()
+        self.assert_mirrored()
+        self.once("-e", self.source.url, source=self.node.url, status=CONDITION)
+        self.assertIn("source is itself a standby", self.stderr)
+
+        other, = self.start_cluster(1)
+        self.env["METASTORE_ENDPOINTS"] = self.node.url
+        self.once(source=other.url, status=CONDITION)
+        self.assertRegex(self.stderr, "standby of cluster [0-9a-f]+, but the source is")
+        self.assert_mirrored()
+
+    def test_a_source_that_has_lost_its_data_does_not_overwrite_the_standby(self):
+        """The new source has the same cluster ID. It is first behind the standby, and later ahead of it."""
+        for is_ahead in (False, True):
+            self.start_pair()
+            self.at_source("put", "/k", "original")
+            mirror = self.follow("--timeout=2")
+            if is_ahead:
+                self.assertEqual(mirror.stop(), 0)
+            self.kill(self.source)
+            empty = f"{self.dir}/empty-{is_ahead}"
+            pathlib.Path(empty).mkdir()
+            self.source = self.restart(self.source, f"--data-dir={empty}", f"--memory-dir={empty}")
+            if not is_ahead:
+                self.expect(mirror, "source has lost changes")
+                self.assertEqual(mirror.status(), CONDITION)
+            for value in "123":
+                self.at_source("put", "/k", value)
+            self.once(status=CONDITION)
+            self.assertIn("source has lost changes", self.stderr)
+            self.assertEqual((self.raw("get", "/k"), self.standby()["diverged"]), ("original", True))
+        self.ctl("mirror", "demote")
+        self.once()
+        self.assertEqual(self.content(), self.content("-e", self.source.url))
+
+    def test_promotion_passes_a_source_that_was_restored_unseen(self):
+        self.start_pair()
+        self.at_source("put", "/k", "v")
+        self.once()
+        self.ctl("-S", self.source.socket, "backup", "backup")
+        self.kill(self.source)
+        peers = next(option for option in self.source.args if option.startswith("--cluster="))
+        self.ctl("restore", "backup", "--data-dir=restored", "--id=1", peers)
+        self.source = self.restart(self.source, "--data-dir=restored", f"--memory-dir={self.dir}")
+        unseen = int(self.at_source("put", "/unseen", ""))
+        self.once(status=CONDITION)
+        self.assertIn("restored source", self.stderr)
+        self.kill(self.source)
+        self.assertGreater(self.json("mirror", "promote")[0]["revision"], unseen)
+        self.ctl("watch", "/", f"--since={unseen + 1}", status=COMPACTED)
+
+    def test_a_target_below_cluster_version_3_is_rejected(self):
+        self.start_pair("--max-cluster-version=2")
+        self.once("--timeout=2", status=FAILED)
+        self.assertIn("cluster version 3", self.stderr)
+        self.ctl("put", "k", "v")
+
+    @needs_etcd
+    def test_etcd_with_tls_and_users_is_mirrored_to_a_standby_with_tls(self):
+        self.execute("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                     "-subj", "/CN=root", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key", "-out", "cert")
+        etcd = self.start_etcd("--cert-file=cert", "--key-file=key", "--trusted-ca-file=cert", "--client-cert-auth",
+                               "--enable-grpc-gateway=false", scheme="https")
+        self.node, = self.start_cluster(1, "--tls-cert=cert", "--tls-key=key")
+        self.env["METASTORE_CACERT"] = "cert"
+        etcdctl = ("etcdctl", "--endpoints", etcd, "--cacert=cert", "--cert=cert", "--key=key")
+        for line in ("put /a 1", "put /gone 1", "user add root:pw", "auth enable"):
+            self.execute(*etcdctl, *line.split())
+        options = ("--from-cacert=cert", "--from-cert=cert", "--from-key=key", "--user=root:pw")
+        self.once(*options, source=etcd)
+        self.execute(*etcdctl, "del", "/gone")
+        mirror = self.follow(*options, source=etcd)
+        self.assertNotIn("copying", mirror.startup)
+        self.wait_for(json.loads(self.execute(*etcdctl, "put", "/b", "2", "-wjson"))["header"]["revision"])
+        self.assertEqual(self.raw("--user=root:pw", "list").split(), ["/a", "/b"])
+        self.ctl("list", status=FAILED)
+
+
+class Behavior(MirrorCase):
+    def test_an_idle_source_is_no_lag_but_a_dead_mirror_is(self):
+        self.start_pair()
+        mirror = self.follow("--interval=1")
+        for _ in range(6):
+            self.assertRegex(mirror.line(), "^state following, revision 1, lag_revisions 0, lag_seconds [0-2]$")
+        self.assertLessEqual(self.metric("metastore_standby_lag_seconds"), 2)
+        mirror.kill()
+        until(lambda: self.metric("metastore_standby_lag_seconds") > 3)
+        self.assertGreater(self.standby()["lag_seconds"], 3)
+
+    def test_a_watch_of_the_standby_receives_changes(self):
+        self.start_pair()
+        self.follow()
+        watch = self.spawn(CTL, "watch", "/", "-oraw", f"--since={self.status()['node']['revision'] + 1}")
+        self.at_source("put", "/k", "seen")
+        self.assertEqual(watch.line(), "seen")
+
+    def test_leases_wait_for_the_promotion(self):
+        self.start_pair()
+        short, ended = self.at_source("lease", "grant", "4"), self.at_source("lease", "grant", "600")
+        holder = self.spawn(CTL, "-e", self.source.url, "lease", "keep-alive", short)
+        self.at_source("put", "/short", "", "--lease", short)
+        self.at_source("put", "/ended", "", "--lease", ended)
+        self.once()
+        self.at_source("lease", "revoke", ended)
+        self.once()
+        self.assertEqual([lease["lease"] for lease in self.json("lease", "list")], [short])
+        holder.kill()
+        self.kill(self.source)
+        until(lambda: self.standby()["lag_seconds"] > 6)
+        self.assertEqual(self.json("lease", "show", short)[0]["remaining"], 4)
+
+        began = time.monotonic()
+        self.ctl("mirror", "promote")
+        until(lambda: self.raw("list", "--count") == "0")
+        self.assertGreaterEqual(time.monotonic() - began, 4)
+        self.ctl("lease", "show", short, status=NOT_FOUND)
+
+    def test_users_and_roles_follow_the_source(self):
+        self.start_pair()
+        until(lambda: self.json("-S", self.source.socket, "status")[0]["node"]["cluster_version"] > 1)
+        for line in ("put /app/k v", "user add root:r", "user add mirror:m", "user grant-role mirror root",
+                     "user add alice:a", "user add gone:g", "role add app", "user grant-role alice app",
+                     "role grant-permission app read /app/ --prefix", "role grant-permission app read /old",
+                     "auth enable"):
+            self.at_source(*line.split())
+        self.once("--from-user=mirror:m", status=USAGE)
+        self.assertIn("--user", self.stderr)
+        self.assertEqual(self.raw("list", "--count"), "0")
+
+        mirror = self.follow("--from-user=mirror:m", "--user=mirror:m")
+        self.ctl("get", "/app/k", status=FAILED)
+        self.ctl("--user=alice:a", "mirror", "promote", status=FAILED)
+        self.assertIn("root role", self.stderr)
+        token = self.call("auth/authenticate", name="alice", password="a")["token"]
+        for line in ("user delete gone", "role revoke-permission app /old", "user passwd root --new-user-password=n"):
+            self.at_source("--user=mirror:m", *line.split())
+        until(lambda: "token" in json.loads(self.execute(
+            "curl", "-s", "--noproxy", "*", f"{self.node.url}/v3/auth/authenticate", "-d", '{"name":"root","password":"n"}')))
+        self.wait_for(self.at_source("--user=root:n", "put", "/app/k", "w"))
+        for query in ("user list", "user get alice", "role get app"):
+            self.assertEqual(self.raw("--user=root:n", *query.split()), self.at_source("--user=root:n", *query.split()))
+        self.assertEqual(self.send("GET", "/app/k", Authorization=token), b"w")
+        self.assertEqual(mirror.stop(), 0)
+
+    def test_the_standby_survives_the_loss_of_a_member(self):
+        self.source, = self.start_cluster(1)
+        nodes = self.start_cluster(3)
+        self.follow("--timeout=5")
+        self.kill(nodes[0])
+        self.node = nodes[1]
+        self.wait_for(self.at_source("put", "/k", "v"))
+        self.ctl("mirror", "promote", f"--min-revision={1 << 50}")
+        self.assertGreater(int(self.raw("put", "/k", "w")), 1 << 50)
+
+    def test_switchover_and_failback_of_the_guide_lose_nothing(self):
+        self.start_pair()
+        section = GUIDE.read_text().split("\n## Planned switchover\n")[1].split("\n## ")[0]
+        commands = re.findall(r"^ *metastorectl (.*)$", section, re.M)
+        self.assertEqual(len(commands), 4)
+        for key in ("/once", "/twice", "/twice"):
+            self.at_source("put", key, "v", *(["--ttl=600"] if key == "/once" else []))
+        self.once()
+        for _ in range(2):
+            last = int(self.at_source("put", "/last", "v"))
+            expected = self.keys(self.source.url)
+            demote, catch_up, promote, reverse = (
+                command.replace("$PRIMARY", self.source.url).replace("$STANDBY", self.node.url).split()
+                for command in commands)
+            self.ctl(*demote)
+            self.at_source("put", "/late", "", status=FAILED)
+            self.assertIn("state synchronized", self.ctl(*catch_up))
+            self.ctl(*promote)
+            self.assertEqual(self.keys(self.node.url), expected)
+            self.ctl(*reverse, "--once")
+            self.source, self.node = self.node, self.source
+            self.assert_mirrored()
+            self.assertGreater(int(self.at_source("put", "/after", "")), last)

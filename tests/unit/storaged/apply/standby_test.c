@@ -1,0 +1,128 @@
+/*
+ * Tests the mirror actions of MS_COMMAND_IMPORT with every engine.
+ */
+#include "common/kv/import.h"
+#include "common/version.h"
+#include "storaged/apply/revision_bump.h"
+#include "tests/unit/storaged/op_fixture.h"
+
+#define FLOOR     1000
+#define SOURCE_ID 7
+#define NOW_MS    UINT64_C(1800000000000)
+
+/* Applies a batch that has the given key, or no key if `key` is NULL. */
+static enum ms_result_code apply_mirror(struct machine *m, struct ms_import_mirror mirror,
+                                        const char *key)
+{
+    const struct ms_import import = {.floor = FLOOR, .key_count = key != NULL, .mirror = mirror};
+    struct ms_command command = {
+        .id = {CLIENT_ID, ++m->seq}, .ack_seq = 1, .kind = MS_COMMAND_IMPORT};
+    uint8_t body[256];
+    uint8_t *end = ms_import_put_header(&import, body);
+
+    if (key != NULL) {
+        const struct ms_kv kv = {.key = (const uint8_t *)key,
+                                 .key_bytes = strlen(key),
+                                 .create_revision = 2,
+                                 .version = 1};
+
+        end = ms_import_put_key(&kv, end);
+    }
+    command.body = body;
+    command.body_bytes = (size_t)(end - body);
+    return fixture_apply(m->engine, m->apply, &command).code;
+}
+
+static enum ms_result_code act(struct machine *m, enum ms_mirror_action action, uint64_t epoch,
+                               uint32_t part, const char *key)
+{
+    const struct ms_import_mirror mirror = {.action = action,
+                                            .epoch = epoch,
+                                            .time_ms = NOW_MS,
+                                            .part = part,
+                                            .position = {.source_id = SOURCE_ID, .revision = 5}};
+
+    return apply_mirror(m, mirror, key);
+}
+
+static void prepare(struct machine *m)
+{
+    const struct ms_command upgrade = {.kind = MS_COMMAND_CLUSTER_VERSION,
+                                       .cluster_version = MS_CLUSTER_VERSION_3};
+
+    cr_assert_eq(fixture_apply(m->engine, m->apply, &upgrade).code, MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 0, 0, NULL), MS_RESULT_OK);
+}
+
+static uint64_t key_count(const struct machine *m)
+{
+    struct ms_store_meta meta;
+
+    engine_meta(m->engine, &meta);
+    return meta.keys;
+}
+
+static void run_fencing(struct machine *m)
+{
+    const struct ms_import_mirror other_source = {
+        .action = MS_MIRROR_ATTACH, .epoch = 2, .position.source_id = SOURCE_ID + 1};
+
+    prepare(m);
+    cr_assert_eq(act(m, MS_MIRROR_PROMOTE, 0, 0, NULL), MS_RESULT_INCONSISTENT);
+    cr_assert_eq(act(m, MS_MIRROR_NONE, 0, 0, "a"), MS_RESULT_STANDBY);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 0, 0, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 1, 0, NULL), MS_RESULT_OK);
+    machine_reopen(m);
+    cr_assert_eq(apply_mirror(m, other_source, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_WRITE, 1, 0, "a"), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_WRITE, 2, 0, "b"), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_PROMOTE, 0, 0, NULL), MS_RESULT_OK);
+    for (uint64_t epoch = 2; epoch <= 3; epoch++) {
+        cr_assert_eq(act(m, MS_MIRROR_WRITE, epoch, 0, "c"), MS_RESULT_FENCED);
+        cr_assert_eq(act(m, MS_MIRROR_ATTACH, epoch, 0, NULL), MS_RESULT_FENCED);
+    }
+    cr_assert_eq(key_count(m), 1);
+}
+
+Test(apply_standby, only_the_mirror_of_the_current_epoch_can_write)
+{
+    for_each_engine(run_fencing);
+}
+
+static void run_staging(struct machine *m)
+{
+    prepare(m);
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 0, "abandoned"), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 0, "b"), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 1, "b"), MS_RESULT_INVALID);
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 2, "c"), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 1, "c"), MS_RESULT_OK);
+    machine_reopen(m);
+    cr_assert(key_count(m) == 0 && apply_standby(m->apply)->position.revision == 0);
+    cr_assert_eq(act(m, MS_MIRROR_WRITE, 1, 2, "d"), MS_RESULT_OK);
+    cr_assert(key_count(m) == 3 && apply_standby(m->apply)->position.revision == 5);
+    cr_assert_eq(revision_of(m), FLOOR + 1);
+
+    cr_assert_eq(act(m, MS_MIRROR_STAGE, 1, 0, "e"), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_PROMOTE, 0, 0, NULL), MS_RESULT_OK);
+    cr_assert(key_count(m) == 3 && apply_standby(m->apply)->staged_parts == 0);
+}
+
+Test(apply_standby, staged_keys_appear_in_one_revision_or_never)
+{
+    for_each_engine(run_staging);
+}
+
+Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_the_clock)
+{
+    const uint64_t restored = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
+    struct revision_bump_promotion promotion = {
+        .revision = FLOOR, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
+
+    cr_assert_gt(revision_bump_after_promotion(&promotion), restored);
+    promotion.revision = 2 * restored;
+    cr_assert_gt(revision_bump_after_promotion(&promotion),
+                 promotion.revision + 1000 * REVISION_BUMP_PER_TERM);
+    promotion.wall_ms = 0;
+    cr_assert_gt(revision_bump_after_promotion(&promotion), promotion.revision);
+}
