@@ -80,6 +80,7 @@ class Replicas(ApiCase):
         self.assertIn(b"event: error", events.read())
         until(lambda: self.metric("metastore_staleness_seconds") > 0)
         self.assertEqual(self.send("GET", "/old?consistency=serializable"), b"before")
+        self.assertEqual(self.raw("-e", self.node.url, "get", "/old", "--local"), "before")
         self.assertEqual(self.probe(self.node, "/readyz"), "no leader")
         self.assertEqual(self.probe(self.node, "/readyz/serializable_read"), "ok")
         self.send("GET", "/old", status=503)

@@ -34,8 +34,9 @@ static void *run_client(void *ctx)
 {
     struct client *client = ctx;
     const bool is_write = client->request == LATENCY_WRITE;
-    const char *path =
-        client->request == LATENCY_LOCAL_READ ? "/probe?consistency=serializable" : "/probe";
+    const char *path = client->request == LATENCY_LOCAL_READ ? LATENCY_PATH
+                           "?consistency=serializable"
+                                                             : LATENCY_PATH;
     struct connection connection;
 
     connection_init_at(&connection, &client->node->api, NODE_DEADLINE_MS);

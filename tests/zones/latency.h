@@ -8,6 +8,9 @@
 
 #include "tests/support/cluster.h"
 
+/* The key that is written and read. */
+#define LATENCY_PATH "/probe"
+
 enum {
     LATENCY_SAMPLES_MAX = 65536
 };

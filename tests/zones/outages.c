@@ -132,6 +132,21 @@ static uint64_t wait_for_leader(char zone)
     return run.term - before;
 }
 
+/* The next outage must not begin before the returning zone can be part of a quorum. */
+static void wait_until_caught_up(void)
+{
+    const struct ms_instant since = ms_clock_now();
+
+    for (size_t i = 0; i < run.deployment.cluster.node_count; i++) {
+        while (deployment_get(&run.deployment, i, LATENCY_PATH) != 200) {
+            check_that(ms_clock_elapsed_ms(since, ms_clock_now()) < NODE_DEADLINE_MS,
+                       "node %zu does not serve linearizable reads after the outage", i + 1);
+            pause_briefly();
+        }
+    }
+    (void)printf("%6.1f s    all nodes are current\n", seconds_since(run.started));
+}
+
 static uint64_t draw_period_ms(void)
 {
     return check_random_between(&run.random, PERIOD_MIN_MS, PERIOD_MAX_MS);
@@ -167,9 +182,7 @@ static void run_outage(size_t kind)
 
         check_that(terms == 1, "the return of the leadership took %" PRIu64 " terms", terms);
     }
-    /* The next outage must not begin before the returning zone can be part of a quorum. */
-    check_that(cluster_state_wait_leader(&run.deployment.cluster) == run.leader,
-               "the leader changed after the outage");
+    wait_until_caught_up();
 }
 
 static void run_outages(unsigned seconds)
@@ -300,7 +313,7 @@ bool outages_run(const struct outages_options *options)
     run.large_values.cluster = cluster;
     run.large_values.seed = options->seed;
     run.large_values.max_bytes = options->value_bytes_max;
-    run.large_values.pause_factor = 6;
+    run.large_values.pause_factor = options->pause_factor;
     large_values_start(&run.large_values);
 
     run_outages(options->seconds);

@@ -9,8 +9,9 @@
 struct outages_options {
     const struct layout *layout; /* Must have the zones a, b and c, and priorities. */
     uint64_t seed;
-    unsigned seconds; /* No further outage begins after this time. */
-    size_t value_bytes_max;
+    unsigned seconds;       /* No further outage begins after this time. */
+    size_t value_bytes_max; /* See struct large_values for these two fields. */
+    unsigned pause_factor;
 };
 
 /*

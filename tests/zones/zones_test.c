@@ -146,8 +146,11 @@ static bool run_leaders(void)
 
 static bool run_outages(void)
 {
-    const struct outages_options options = {
-        .layout = &two_two_one, .seed = seed, .seconds = seconds, .value_bytes_max = 1400000};
+    const struct outages_options options = {.layout = &two_two_one,
+                                            .seed = seed,
+                                            .seconds = seconds,
+                                            .value_bytes_max = 1400000,
+                                            .pause_factor = 6};
 
     return outages_run(&options);
 }
@@ -157,7 +160,8 @@ static bool run_slow_links(void)
     const struct outages_options options = {.layout = &slow_links,
                                             .seed = seed,
                                             .seconds = MIN(seconds, SLOW_LINK_SECONDS_MAX),
-                                            .value_bytes_max = 400000};
+                                            .value_bytes_max = 400000,
+                                            .pause_factor = 2};
 
     return outages_run(&options);
 }
@@ -224,7 +228,7 @@ static bool run_slow_replica(void)
     deployment_cut(&deployment, 'd', "abc", true);
     wait_for_staleness(replica, true);
     measure(replica, LATENCY_LOCAL_READ, 0);
-    check_that(deployment_get(&deployment, replica, "/probe") == 503 &&
+    check_that(deployment_get(&deployment, replica, LATENCY_PATH) == 503 &&
                    deployment_get(&deployment, replica, "/readyz") == 503,
                "a replica that is cut off must reject linearizable reads, and must not be ready");
     deployment_cut(&deployment, 'd', "abc", false);
