@@ -32,6 +32,30 @@ static void wait_for_turn(struct rpc *rpc)
     }
 }
 
+static void on_sent(struct rpc *rpc)
+{
+    struct pager *pager = rpc->state;
+
+    pager->has_unsent_page = false;
+    wait_for_turn(rpc);
+}
+
+/* Returns the memory that each call may use for unsent pages. */
+static size_t share_bytes(const struct v3 *v3)
+{
+    /* Streams may use half of responses_max. Leave half of that share to watches. */
+    return v3->responses_max / 4 / v3->pagers.count;
+}
+
+/* Lets storaged read the next page while apid sends the current one, if the client keeps up. */
+static void read_ahead(struct pager *pager)
+{
+    if (!pager->has_unsent_page && share_bytes(pager->rpc->v3) >= 2 * PAGER_PAGE_BYTES) {
+        wait_for_turn(pager->rpc);
+    }
+    pager->has_unsent_page = true;
+}
+
 static void close_pager(struct rpc *rpc)
 {
     struct pager *pager = rpc->state;
@@ -68,6 +92,9 @@ static void on_page(void *ctx, const struct store_result *result, struct store_p
         while (store_page_next(page, &kv)) {
             v3_convert_kv(&kv, &response.kvs.items[response.kvs.count++]);
         }
+        if (!page->is_last) {
+            read_ahead(pager);
+        }
         pager->events->on_page(pager->rpc, &response, page->is_last);
     }
     v3_arena_fini(&arena);
@@ -90,7 +117,7 @@ void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events 
                                           .revision = revision};
     pager->rpc = rpc;
     pager->events = events;
-    rpc->on_sent = wait_for_turn;
+    rpc->on_sent = on_sent;
     rpc->on_request_end = close_pager;
     set_count(rpc->v3, rpc->v3->pagers.count + 1);
     wait_for_turn(rpc);
@@ -125,10 +152,7 @@ enum v3_error pager_add_range(struct pager *pager, const struct ms_op *range,
 
 size_t pager_page_bytes(const struct v3 *v3)
 {
-    /* Streams may use half of responses_max. Leave half of that share to watches. */
-    const size_t share_bytes = v3->responses_max / 4 / v3->pagers.count;
-
-    return MAX(MIN(share_bytes, PAGER_PAGE_BYTES), PAGE_BYTES_MIN);
+    return MAX(MIN(share_bytes(v3), PAGER_PAGE_BYTES), PAGE_BYTES_MIN);
 }
 
 void pager_read(struct pager *pager)

@@ -1,9 +1,10 @@
 /*
  * Flow control for calls that send a large read result in pages (apid/store/cursor.h).
  *
- * A call produces one page per turn. It gets its next turn only after that page has been sent, so a
- * slow client costs one page of memory. Calls wait for their turns in one queue. The queue pauses
- * while several pages are being read, or while streams have used up their memory for unsent data.
+ * A call produces one page per turn. It gets its next turn only while at most one page is unsent,
+ * so a slow client costs at most two pages of memory. Calls wait for their turns in one queue. The
+ * queue pauses while several pages are being read, or while streams have used up their memory for
+ * unsent data.
  */
 #ifndef METASTORE_APID_V3_SERVICES_PAGER_H
 #define METASTORE_APID_V3_SERVICES_PAGER_H
@@ -33,6 +34,7 @@ struct pager {
     struct ms_queue_node waiting; /* Node in v3->pagers.waiting. */
     size_t order_bytes;           /* Memory that pager_add_range() has allocated. */
     bool is_reading;
+    bool has_unsent_page;
 };
 
 /*
