@@ -328,8 +328,8 @@ Test(raft_memory, message_is_shorter_if_joining_entries_fails)
     cr_assert_eq(fixture_propose(&f, 1, "stable"), MS_OK);
     fixture_run(&f);
     fixture_isolate(&f, 3, false);
-    cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     cr_assert_eq(fixture_propose(&f, 1, "unstable"), MS_OK);
+    cr_assert_eq(raft_report_unreachable(f.nodes[0].raft, 3), MS_OK);
     fixture_tick(&f, 1, 1);
     fixture_flush(&f, 1);
     while (fixture_count(&f, RAFT_MSG_HEARTBEAT_RESP, 1) == 0) {
