@@ -31,8 +31,12 @@
 /* The work for one row apart from its size, expressed as an equivalent number of bytes. */
 #define ROW_BYTES 64
 
-/* A manual compaction starts when rows of this total size have been replaced. */
-#define RECLAIM_BYTES (UINT64_C(1) << 30)
+/*
+ * A manual compaction starts when rows of RECLAIM_BYTES in total have been replaced. The minimum
+ * applies after the scan and when disk space is low. Less data is left to automatic compactions.
+ */
+#define RECLAIM_BYTES     (UINT64_C(1) << 30)
+#define RECLAIM_BYTES_MIN (UINT64_C(8) << 20)
 
 static const struct rocks_key progress_key = {ROCKS_LAYOUT_META,
                                               (const uint8_t *)ROCKS_LAYOUT_SEPARATION_KEY,
@@ -69,7 +73,7 @@ static int load_progress(struct rocks_engine *engine, struct ms_err *err)
         conversion->next_bytes = row.bytes - 1;
         memcpy(conversion->next, row.data + 1, conversion->next_bytes);
         /* The amount that was replaced before the restart is unknown. Assume that there is some. */
-        conversion->replaced_bytes = 1;
+        conversion->replaced_bytes = RECLAIM_BYTES_MIN;
         conversion->was_needed = true;
     }
     rocks_value_release(engine->db, &row);
@@ -126,7 +130,8 @@ int rocks_engine_tick_conversion(struct rocks_engine *engine, struct ms_err *err
         engine->snapshots > 0 || engine->has_failed || rocks_engine_is_full(engine)) {
         return MS_OK;
     }
-    if (conversion->replaced_bytes >= (is_scanned || !has_space ? 1 : RECLAIM_BYTES)) {
+    if (conversion->replaced_bytes >=
+        (is_scanned || !has_space ? RECLAIM_BYTES_MIN : RECLAIM_BYTES)) {
         reclaim(engine);
     } else if (is_scanned) {
         if (conversion->was_needed) {
