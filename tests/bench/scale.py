@@ -182,7 +182,9 @@ class Series:
 
     def step(self, size):
         """Runs all parts at one size. Returns false if the data set cannot grow any further."""
-        self.size, parts = size, self.args.parts
+        self.size, parts = size, set(self.args.parts)
+        if size > self.args.maintenance_max:
+            parts -= {"catchup", "backup", "hash"}
         if not self.measure("write", self.grow):
             return False
         self.measure("footprint", self.footprint)
@@ -231,6 +233,8 @@ def parse_arguments():
     parser.add_argument("--servers", **names_among(("metastore", "etcd")))
     parser.add_argument("--parts", **names_among(PARTS), help="what to measure besides writes, or none")
     parser.add_argument("--etcd-max", type=float, default=2, help="largest size for etcd (default 2)")
+    parser.add_argument("--maintenance-max", type=float, default=float("inf"),
+                        help="largest size for the parts catchup, backup and hash (default: no limit)")
     parser.add_argument("--kubernetes-size", type=float, default=2, help="size for kube-apiserver (default 2)")
     parser.add_argument("--storage", default="rocksdb", help="metastore's storage engine (default rocksdb)")
     parser.add_argument("--option", action="append", default=[], help="option for metastore: --option=--NAME=VALUE")
