@@ -194,6 +194,14 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
 {
     bool own = progress->id == raft->id;
 
+    if (progress->is_probe_sent && index <= progress->match && !raft->options.etcd_rules_only) {
+        /*
+         * The peer has accepted an empty probe, but not the entries that were sent before it. It
+         * may be out of disk space, so repeat that one message instead of sending a full window.
+         */
+        progress->is_probe_sent = false;
+        return;
+    }
     /*
      * Continue only if the acknowledgment advances the match index, or confirms the match index of
      * a peer that is being probed.
@@ -239,7 +247,8 @@ static int append_response(struct raft *raft, struct progress *progress,
     progress->recent_active = true;
     if (message->reject) {
         append_rejected(raft, progress, message);
-    } else {
+    } else if (message->index > 0 || progress->next == 1 || raft->options.etcd_rules_only) {
+        /* Otherwise, the response is to a MsgApp of an earlier term, and acknowledges nothing. */
         append_accepted(raft, progress, message->index);
     }
     return MS_OK;

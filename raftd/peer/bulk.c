@@ -144,7 +144,8 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
             continue;
         }
         if (at->dialed) {
-            transit.has_outgoing_backlog |= peer_bulk_unsent_bytes(at) > 0;
+            transit.has_outgoing_backlog |=
+                at->channel != PEER_CHANNEL_SNAPSHOT && peer_bulk_unsent_bytes(at) > 0;
         } else {
             hears_messages |= at->channel == PEER_CHANNEL_MESSAGES;
             poll_incoming(at, &transit);

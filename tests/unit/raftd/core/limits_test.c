@@ -93,6 +93,9 @@ Test(raft_limits, repeated_probe_carries_no_entries_and_recovers_from_a_loss)
     fixture_isolate(&f, 2, false);
     fixture_tick(&f, 1, 1);
     fixture_run(&f);
+    cr_assert_eq(fixture_status(&f, 2).last_index, 2, "an empty probe must not open the window");
+    fixture_tick(&f, 1, 1);
+    fixture_run(&f);
     cr_assert_eq(fixture_status(&f, 2).applied, 3);
     fixture_fini(&f);
 }
