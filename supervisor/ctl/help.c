@@ -149,7 +149,7 @@ static void print_command(const struct ctl_command *first)
         (void)printf("%6s metastorectl %s\n         %s\n",
                      row == first ? "usage:" : "or:", row->syntax.usage, row->summary);
         if (row->details != NULL) {
-            (void)printf("\n%s", row->details);
+            (void)printf("\n%s%s", row->details, ctl_command_sibling(row) != NULL ? "\n" : "");
         }
         options |= row->syntax.options;
     }
