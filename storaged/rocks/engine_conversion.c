@@ -111,8 +111,7 @@ static void reclaim(struct rocks_engine *engine)
         ROCKS_LAYOUT_VERSIONS, conversion->next,
         conversion->stage == ROCKS_CONVERSION_SCANNED ? 0 : conversion->next_bytes};
 
-    engine->compacting = rocks_manual_compaction_start(engine->db, &last);
-    if (engine->compacting) {
+    if (rocks_engine_start_compaction(engine, &last)) {
         conversion->replaced_bytes = 0;
     }
 }

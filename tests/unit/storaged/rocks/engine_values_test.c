@@ -271,3 +271,49 @@ Test(rocks_values, only_reads_of_values_notice_that_they_are_missing)
     cr_assert_eq(engine_snapshot_export(store.engine, snapshot, &sink, NULL), MS_ECORRUPT);
     engine_snapshot_end(store.engine, snapshot);
 }
+
+static bool is_durable(size_t cf, const void *key, size_t key_bytes)
+{
+    const struct rocks_key row = {cf, key, key_bytes};
+    struct rocks_value value;
+    const int rc = rocks_get_durable(rocks()->db, &row, &value, NULL);
+
+    cr_assert(rc == MS_OK || rc == MS_ENOENT);
+    if (rc == MS_OK) {
+        rocks_value_release(rocks()->db, &value);
+    }
+    return rc == MS_OK;
+}
+
+/* The values column family is empty when each flush is requested, and is written during it. */
+Test(rocks_values, a_flush_never_stores_a_change_without_its_value)
+{
+    static const uint8_t value[ROCKS_LAYOUT_LARGE_BYTES];
+    struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1, .value = value};
+
+    fixture_store_version_3(store.engine);
+    for (int round = 0; round < 100; round++) {
+        uint8_t key[ROCKS_LAYOUT_REV_BYTES];
+        uint64_t first;
+        struct ms_instant began;
+
+        rocks_flush(rocks()->db, ROCKS_LAYOUT_META);
+        put.value_bytes = 1;
+        (void)fixture_apply(store.engine, store.apply, &put);
+        first = rocks()->meta.meta.revision + 1;
+        MUST(engine_flush(store.engine, err));
+        began = ms_clock_now();
+        while (ms_clock_elapsed_ns(began, ms_clock_now()) < (uint64_t)round * 2000) {
+            /* Each round writes at a different point of the flush. */
+        }
+        put.value_bytes = sizeof(value);
+        (void)fixture_apply(store.engine, store.apply, &put);
+        while (atomic_load(&rocks()->flushes_done) != atomic_load(&rocks()->flushes_requested)) {
+            (void)usleep(100);
+        }
+        rocks_layout_history_key(first, 0, key);
+        cr_assert_eq(is_durable(ROCKS_LAYOUT_VALUES, key, sizeof(key)),
+                     is_durable(ROCKS_LAYOUT_HISTORY, key, sizeof(key)), "round %d", round);
+    }
+}
