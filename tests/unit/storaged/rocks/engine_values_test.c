@@ -2,9 +2,11 @@
  * Tests that the RocksDB engine separates large values from their keys, and converts the values
  * that were written before cluster version 3.
  */
+#include <poll.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "storaged/rocks/library.h"
 #include "storaged/rocks/private.h"
 #include "tests/unit/storaged/store_of_engine.h"
 
@@ -272,48 +274,38 @@ Test(rocks_values, only_reads_of_values_notice_that_they_are_missing)
     engine_snapshot_end(store.engine, snapshot);
 }
 
-static bool is_durable(size_t cf, const void *key, size_t key_bytes)
+/* Returns the number of column families for which a RocksDB property is not 0. */
+static size_t count_column_families(const char *property)
 {
-    const struct rocks_key row = {cf, key, key_bytes};
-    struct rocks_value value;
-    const int rc = rocks_get_durable(rocks()->db, &row, &value, NULL);
+    struct rocks *db = rocks()->db;
+    size_t count = 0;
 
-    cr_assert(rc == MS_OK || rc == MS_ENOENT);
-    if (rc == MS_OK) {
-        rocks_value_release(rocks()->db, &value);
+    for (size_t cf = 0; cf < ROCKS_LAYOUT_CF_COUNT; cf++) {
+        uint64_t value;
+
+        cr_assert_eq(db->lib.property_int_cf(db->db, db->cfs[cf], property, &value), 0);
+        count += value != 0;
     }
-    return rc == MS_OK;
+    return count;
 }
 
-/* The values column family is empty when each flush is requested, and is written during it. */
-Test(rocks_values, a_flush_never_stores_a_change_without_its_value)
+/* RocksDB 7.8 leaves an empty column family out of a flush, even if a concurrent write fills it. */
+Test(rocks_values, a_background_flush_includes_every_column_family)
 {
-    static const uint8_t value[ROCKS_LAYOUT_LARGE_BYTES];
-    struct ms_command put = {
-        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1, .value = value};
+    const struct ms_command put = {
+        .kind = MS_COMMAND_PUT, .key = (const uint8_t *)"k", .key_bytes = 1};
+    const char *const unflushed = "rocksdb.num-entries-active-mem-table";
+    struct pollfd done = {.fd = rocks()->flusher.done_fd, .events = POLLIN};
 
-    fixture_store_version_3(store.engine);
-    for (int round = 0; round < 100; round++) {
-        uint8_t key[ROCKS_LAYOUT_REV_BYTES];
-        uint64_t first;
-        struct ms_instant began;
+    (void)fixture_apply(store.engine, store.apply, &put);
+    cr_assert_lt(count_column_families(unflushed), ROCKS_LAYOUT_CF_COUNT);
+    MUST(engine_flush(store.engine, err));
+    cr_assert_eq(poll(&done, 1, 60000), 1);
+    cr_assert_eq(count_column_families("rocksdb.total-sst-files-size"), ROCKS_LAYOUT_CF_COUNT);
+    cr_assert_eq(count_column_families(unflushed), 0);
 
-        rocks_flush(rocks()->db, ROCKS_LAYOUT_META);
-        put.value_bytes = 1;
-        (void)fixture_apply(store.engine, store.apply, &put);
-        first = rocks()->meta.meta.revision + 1;
-        MUST(engine_flush(store.engine, err));
-        began = ms_clock_now();
-        while (ms_clock_elapsed_ns(began, ms_clock_now()) < (uint64_t)round * 2000) {
-            /* Each round writes at a different point of the flush. */
-        }
-        put.value_bytes = sizeof(value);
-        (void)fixture_apply(store.engine, store.apply, &put);
-        while (atomic_load(&rocks()->flushes_done) != atomic_load(&rocks()->flushes_requested)) {
-            (void)usleep(100);
-        }
-        rocks_layout_history_key(first, 0, key);
-        cr_assert_eq(is_durable(ROCKS_LAYOUT_VALUES, key, sizeof(key)),
-                     is_durable(ROCKS_LAYOUT_HISTORY, key, sizeof(key)), "round %d", round);
-    }
+    /* Simulate a flush that has been requested but has not selected the column families yet. */
+    (void)atomic_fetch_add(&rocks()->flushes_requested, 1);
+    (void)fixture_apply(store.engine, store.apply, &put);
+    cr_assert_eq(count_column_families(unflushed), ROCKS_LAYOUT_CF_COUNT);
 }
