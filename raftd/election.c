@@ -13,7 +13,7 @@
  */
 #define EARLY_TIMEOUTS 2u
 
-/* Number of ticks that a voter leaves to the voters with a higher priority for their retries. */
+/* Extra ticks that a voter waits, so that voters with a higher priority can retry first. */
 #define PREFERRED_RETRY_TICKS 2u
 
 static void schedule_early_campaign(struct election *election, uint64_t delay_ms,

@@ -70,8 +70,8 @@ void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_
                  bool has_storaged);
 
 /*
- * Records that part of a message from the leader has arrived. Returns true if the core must be
- * told, because no complete message has arrived since the last tick.
+ * Records that part of a message from the leader has arrived. Returns true if the caller must call
+ * raft_report_contact(), because no complete message has arrived since the last tick.
  */
 bool health_excuse_silence(struct health *health);
 

@@ -78,7 +78,9 @@ static node_id count_failure(struct leader_policy *policy, node_id id)
     return id;
 }
 
-/* Returns the voter that has just lost leadership to a lower priority or failed to take it, or 0.
+/*
+ * Returns the voter that has just lost leadership to a voter with a lower priority, or that has
+ * failed to take over in a transfer. Returns 0 if there is none.
  */
 static node_id find_failure(struct leader_policy *policy, const struct leader_policy_inputs *inputs)
 {
@@ -115,9 +117,9 @@ node_id leader_policy_tick(struct leader_policy *policy, const struct leader_pol
         policy->newer_commit = basic->commit;
     }
     /*
-     * Under constant load, a distant voter never has the newest entry. It is enough that the voter
-     * is about half an election timeout behind, because a transfer pauses the writes and may
-     * take a whole timeout.
+     * Under constant load, a distant voter never has the newest entry. A voter therefore counts as
+     * caught up if it is at most about half an election timeout behind. That is close enough,
+     * because a transfer pauses the writes and may take a whole timeout.
      */
     if (policy->lead_ticks++ % MAX(policy->election_ticks / 3, 1) == 0) {
         policy->older_commit = policy->newer_commit;
@@ -150,7 +152,7 @@ static bool is_stable(const struct leader_policy *policy, const struct leader_po
 {
     uint64_t ticks = own > 0 ? stable_ticks(policy) : 0;
 
-    /* Give a still better voter time to qualify, so that leadership moves only once. */
+    /* Give a voter with an even higher priority time to qualify, so leadership moves only once. */
     if (has_healthy_voter_above(policy, record->voter.priority)) {
         ticks *= 2;
     }
@@ -246,8 +248,9 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
         }
     }
     /*
-     * Divide the usual range of timeouts, so that a failover takes no longer than without
-     * priorities. After a split vote, a candidate needs the whole range to avoid another one.
+     * Preferred voters use the first half of the usual range of timeouts, and the others use the
+     * second half. A failover therefore takes no longer than without priorities. After a split
+     * vote, a candidate needs the whole range to avoid another split vote.
      */
     if (basic->state != RAFT_STATE_FOLLOWER || ticks < DIVISIBLE_TICKS_MIN) {
         return window;

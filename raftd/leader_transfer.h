@@ -92,7 +92,7 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
 void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
                                     struct ms_instant now);
 
-/* Returns true if the last state check found that this member's state has diverged. */
+/* Returns true if the last state check found that the state of member `id` has diverged. */
 bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id);
 
 /* Returns true if this node is the leader and is not the only voter. */

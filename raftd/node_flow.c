@@ -31,8 +31,9 @@ static void record_contact(struct raftd_node *node, node_id peer)
 
 /*
  * Tells the apids whether forwarded proposals may just be waiting for bandwidth. Resending them
- * would then add to the backlog. A backlog counts if it is seen on two ticks in a row, and then for
- * an election timeout, which covers the round trip through the leader.
+ * would then add to the backlog. The link counts as saturated once a backlog is seen on two ticks
+ * in a row. It stays saturated for an election timeout, which covers the round trip through the
+ * leader.
  */
 static void publish_saturation(struct raftd_node *node, bool has_backlog)
 {

@@ -96,7 +96,10 @@ static void transfer_if_due(struct raftd_node *node, const struct raft_status *s
            MS_F_STR("reason", "the other member has a higher leader priority"));
 }
 
-/* Tells the transport which peers are in another zone. A member without a zone counts as near. */
+/*
+ * Tells the transport which peers are in another zone. A peer is not remote if it or this node has
+ * no zone.
+ */
 static void mark_remote_peers(const struct raftd_node *node)
 {
     const struct peers_network *network = &node->options.network;
@@ -128,7 +131,9 @@ static void publish(struct raftd_node *node)
                    priority_of(node, node->config.id));
 }
 
-/* Logs once that the options have no effect. Until it has caught up, a node may see an old version.
+/*
+ * Logs once that --zone and --leader-priority have no effect yet. The warning waits until the node
+ * has caught up, because the node may see an old cluster version before then.
  */
 static void log_if_not_in_effect(struct raftd_node *node)
 {

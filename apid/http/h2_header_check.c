@@ -53,7 +53,7 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
     };
 #undef ROW
 
-    /* Unrolled, each comparison has a constant length and needs no call. */
+    /* Unrolling gives each memcmp() a constant length, so the compiler can inline it. */
 #pragma GCC unroll 16
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         if (rows[i].name_bytes == name_bytes &&

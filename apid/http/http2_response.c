@@ -110,9 +110,9 @@ static bool can_send_grpc_end(const struct http2_stream *stream, size_t capacity
  * Writes the last DATA frame of a successful gRPC call, and the call's trailers.
  *
  * libnghttp2 spends about a tenth of a short call's instructions on the trailers, although they are
- * constant. It is therefore told that the DATA frame ends the stream, and this callback moves the
- * END_STREAM flag to a HEADERS frame of its own. That frame affects neither flow control nor the
- * header compression table, so libnghttp2's state stays correct.
+ * constant. read_response_body() therefore tells libnghttp2 that the DATA frame ends the stream,
+ * and this callback moves the END_STREAM flag to a HEADERS frame of its own. That frame affects
+ * neither flow control nor the header compression table, so libnghttp2's state stays correct.
  */
 static int send_grpc_end(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                          size_t len_bytes, nghttp2_data_source *source, void *ctx)

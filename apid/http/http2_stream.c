@@ -184,7 +184,7 @@ static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_ve
         stream->base.authority = copy_text(stream, value);
     } else if (!request_text_equals(name_text, ":scheme") &&
                !request_text_equals(name_text, "te")) {
-        /* Nothing reads those two headers after they have been validated. */
+        /* ":scheme" and "te" are not stored, because nothing reads them after validation. */
         const h2o_token_t *token = h2o_lookup_token(name_text.data, name.len);
         const char *text = copy_text(stream, value).data;
 

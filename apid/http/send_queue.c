@@ -41,7 +41,7 @@ void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chun
         return;
     }
     if (last->spare_bytes < len_bytes) {
-        /* Grow with the backlog, so that many streams with short queues waste little memory. */
+        /* Size the chunk by the backlog, so that streams with short queues waste little memory. */
         const size_t wanted_bytes = 2 * (queue->len_bytes + len_bytes);
 
         last = http_chunk_create(wanted_bytes < PACKED_CHUNK_BYTES ? wanted_bytes

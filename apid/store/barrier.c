@@ -200,7 +200,8 @@ static void serve_applied(struct barrier *barrier, raft_index applied)
  *
  * On a fast network, new reads wait for the outstanding request and then share the next one, which
  * saves CPU time. Between data centers, that wait would add up to a whole round trip. Requests
- * therefore overlap there, and are spaced so that a burst of reads cannot use up all of them.
+ * therefore overlap there. They are spaced out so that a burst of reads cannot use up all
+ * BARRIER_REQUESTS_MAX requests.
  */
 static bool may_request_index(const struct barrier *barrier)
 {

@@ -108,7 +108,7 @@ struct barrier {
     struct ms_queue for_applied; /* reads waiting until their index is applied */
     struct barrier_request requests[BARRIER_REQUESTS_MAX]; /* oldest first */
     size_t request_count;
-    uint64_t response_ns;     /* time that a READ_INDEX takes; it rises slowly and falls at once */
+    uint64_t response_ns;     /* estimated READ_INDEX latency; rises slowly and falls at once */
     uint64_t applied_request; /* id of the outstanding WAIT_APPLIED, or 0 */
     uint64_t last_request;
 };

@@ -50,8 +50,9 @@ enum ms_outage outage_detect(struct outage_detector *detector, const struct stor
                              struct ms_instant now);
 
 /*
- * Returns the time since the member last had a leader and knew of no committed entry that is still
- * unapplied now. If that has never been so, the time counts from the first outage_detect().
+ * Returns the age of the newest commit index that the member has applied. The age counts from when
+ * the member observed that index while it had a leader. If there is no such index yet, the age
+ * counts from the first outage_detect().
  */
 uint64_t outage_staleness_ms(const struct outage_detector *detector, struct ms_instant now);
 

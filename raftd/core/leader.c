@@ -196,8 +196,9 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
 
     if (progress->is_probe_sent && index <= progress->match && !raft->options.etcd_rules_only) {
         /*
-         * The peer has accepted an empty probe, but not the entries that were sent before it. It
-         * may be out of disk space, so repeat that one message instead of sending a full window.
+         * The peer has accepted an empty probe, but not the entries that were sent before it. The
+         * peer may be out of disk space, so resend only the probe with its entries, not a full
+         * window.
          */
         progress->is_probe_sent = false;
         return;
@@ -248,7 +249,9 @@ static int append_response(struct raft *raft, struct progress *progress,
     if (message->reject) {
         append_rejected(raft, progress, message);
     } else if (message->index > 0 || progress->next == 1 || raft->options.etcd_rules_only) {
-        /* Otherwise, the response is to a MsgApp of an earlier term, and acknowledges nothing. */
+        /*
+         * The condition skips a response to an earlier term's MsgApp, which acknowledges nothing.
+         */
         append_accepted(raft, progress, message->index);
     }
     return MS_OK;

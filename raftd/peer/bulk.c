@@ -15,7 +15,7 @@
 /* The next part is prepared when fewer than this many bytes are ready to be written. */
 #define REFILL_BYTES (64u * 1024u)
 
-/* Fewer bytes than this between two polls can be pings, which say nothing about Raft. */
+/* Minimum bytes between two polls that count as a transfer. Fewer bytes could be just pings. */
 #define TRANSFER_BYTES_MIN 512u
 
 /* Limit on the unacknowledged entries of a peer. It keeps the send queue from filling up. */
@@ -151,7 +151,10 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
             poll_incoming(at, &transit);
         }
     }
-    /* Without its message connection, the peer could not announce that it has stepped down. */
+    /*
+     * Ignore the data of a peer that has no message connection to this node, because that peer
+     * could not announce that it has stepped down.
+     */
     transit.is_receiving &= hears_messages;
     return transit;
 }

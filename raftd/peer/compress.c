@@ -40,7 +40,7 @@ static size_t try_compress(struct peer_compressor *compressor,
     if (compressor->compression == NULL) {
         return 0;
     }
-    /* The short output buffer makes the call fail unless it saves an eighth. */
+    /* The short output buffer makes the call fail unless the part shrinks by at least an eighth. */
     result = ZSTD_compressCCtx(compressor->compression, compressor->compressed,
                                len_bytes - len_bytes / 8, part, len_bytes, LEVEL);
     if (ZSTD_isError(result) != 0) {

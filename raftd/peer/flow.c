@@ -13,14 +13,15 @@
 
 /*
  * The base round-trip time is raised if a delay persists at the minimum window, because the route
- * may have changed. The delay may also be another connection's queue. This limit keeps such
- * connections from raising each other's base without end.
+ * may have changed. However, another connection's queued data may also cause the delay. This limit
+ * keeps such connections from raising each other's base without end.
  */
 #define RAISED_BASE_US_MAX UINT64_C(500000)
 
 /*
  * A single late receipt can come from a busy process or a lost packet. The window shrinks only
- * after LATE_COUNT of them in a row that span LATE_US_MIN, or after a span of LATE_US_MAX.
+ * after LATE_COUNT late receipts in a row over at least LATE_US_MIN, or after receipts have been
+ * late for LATE_US_MAX.
  */
 #define LATE_COUNT  3u
 #define LATE_US_MIN UINT64_C(500000)
@@ -52,8 +53,8 @@ void peer_flow_sent(struct peer_flow *flow, uint64_t offset, uint64_t now_us)
         flow->burst_end_us = now_us + flow->base_us / 8;
     }
     /*
-     * Time the end of a burst of writes, because its start does not see the queue that it causes.
-     * Time only an offset that the receiver reports at once.
+     * Measure the round trip of the last write of a burst, because the first write does not wait in
+     * the queue that the burst causes. Measure only an offset that triggers a receipt at once.
      */
     if (now_us <= flow->burst_end_us && peer_flow_is_receipt_due(flow->sent_offset, offset)) {
         flow->timed_offset = offset - offset % PEER_FLOW_RECEIPT_BYTES;

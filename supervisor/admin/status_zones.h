@@ -21,7 +21,10 @@ void status_zones_round_trips_text(const struct v3_cluster_status_response *clus
 /* Returns the array of zones, which the caller owns, or NULL if out of memory. */
 json_t *status_zones_json(const struct v3_cluster_health *health);
 
-/* Returns the array of a member's round-trip times, which the caller owns, or NULL likewise. */
+/*
+ * Returns the array of a member's round-trip times, which the caller owns, or NULL if out of
+ * memory.
+ */
 json_t *status_zones_round_trips_json(const struct v3_member_report *report);
 
 #endif

@@ -23,7 +23,10 @@
  */
 #define MESSAGE_SLACK_BYTES ((size_t)512 << 10)
 
-/* These requests may exceed the size limit by this much, so that they fit whatever a Put fits. */
+/*
+ * Import and Mirror requests may exceed the size limit by this much, so that they can carry any key
+ * and value that a Put can.
+ */
 #define IMPORT_SLACK_BYTES 64
 #define MIRROR_SLACK_BYTES 512
 
@@ -57,8 +60,8 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if a learner serves this request before it has caught up. It rejects the others with
- * etcd's error for learners, which makes etcd's clients retry on another member.
+ * Returns true if a learner serves this request before it has caught up. The learner rejects other
+ * requests with etcd's error for learners, which makes etcd's clients retry on another member.
  */
 static bool new_learner_serves(const struct rpc *rpc)
 {

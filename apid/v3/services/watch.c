@@ -52,9 +52,9 @@ static struct v3_event convert_event(const struct watch_message *message, size_t
 }
 
 /*
- * Returns the protobuf encoding of the `events` field for a message with one event. It is created
- * for the first watch that receives the event. Returns NULL if no other watch would use it, or if
- * memory is exhausted.
+ * Returns the protobuf encoding of the `events` field for a message with one event. The encoding is
+ * created for the first watch that receives the event. Returns NULL if no other watch would use the
+ * encoding, or if memory is exhausted.
  */
 static const struct watch_encoding *shared_encoding(const struct watch_message *message)
 {

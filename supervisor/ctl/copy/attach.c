@@ -80,14 +80,16 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
 static int check_source(struct client *client, const struct copy_standby *target,
                         uint64_t source_id, struct ms_err *err)
 {
-    /* copier_check_distinct() cannot tell a standby apart, because it cannot grant a lease there.
-     */
+    /* copier_check_distinct() does not work for a standby, which rejects lease grants. */
     const bool may_be_target =
         source_id == target->cluster_id && target->state.role == MS_STANDBY_ACTIVE;
     struct copy_standby source = {.revision = 0};
     const int rc = copy_standby_read(client, &source, err);
 
-    /* An etcd has no standby state. A user without the root role or a full disk hides the state. */
+    /*
+     * etcd has no standby state. The state also cannot be read if the user lacks the root role or
+     * the source's disk is full.
+     */
     if (rc == MS_EVERSION || ((rc == MS_EPERM || rc == MS_EINVAL) && !may_be_target)) {
         return MS_OK;
     }
@@ -186,7 +188,9 @@ static int compare_change(struct client *target, const struct record *change, bo
     return rc;
 }
 
-/* Checks that the standby has what the source now reports as the changes of the position. */
+/*
+ * Checks that the standby has the changes that the source now reports for the last copied revision.
+ */
 static int compare_last_changes(struct copier *copier, bool *is_same, struct ms_err *err)
 {
     const uint64_t revision = copier->sink.position.revision;

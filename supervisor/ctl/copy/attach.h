@@ -26,9 +26,10 @@ struct copy_attachment {
 int copy_attach(struct copy_attachment *attachment, struct ms_err *err);
 
 /*
- * Checks that the source still has the history that the standby has copied. It does not after a
- * restore that keeps the cluster ID. Returns MS_ECOMPACTED if the source has compacted the
- * position, or the result of copy_attach_diverge().
+ * Checks that the source still has the history that the standby has copied. A restore can lose that
+ * history and still keep the cluster ID. If the history differs, returns the result of
+ * copy_attach_diverge(). Returns MS_ECOMPACTED if the source has compacted the last copied
+ * revision.
  */
 int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err *err);
 

@@ -420,7 +420,7 @@ static void advance_position(struct copier *copier, const struct page *page)
     struct ms_standby_position *position = &copier->sink.position;
 
     if (page->has_more) {
-        /* A copy may resume at any earlier key, such as the start of this one. */
+        /* A copy may resume at any earlier key, so a long key can be truncated. */
         const struct bytes last = page->records.at[page->records.count - 1].key;
 
         position->next_key_bytes = (uint32_t)MIN(last.len_bytes, sizeof(position->next_key));
@@ -504,7 +504,7 @@ static int copy_all_leases(struct copier *copier, struct ms_err *err)
     return rc == MS_OK ? sync_leases(copier, err) : rc;
 }
 
-/* Starts to watch the source after sink.position, and copies the keys that the position lacks. */
+/* Starts to watch the source after sink.position, and copies the keys that are not copied yet. */
 static int watch_and_walk(struct copier *copier, struct ms_err *err)
 {
     struct walk walk = {.on_difference = fix_difference, .ctx = copier, .is_copy = true};

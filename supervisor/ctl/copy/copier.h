@@ -52,7 +52,7 @@ void copier_init(struct copier *copier, const struct copy_source *source, struct
 /* Frees the copier's memory, and discards changes that have not been written. */
 void copier_fini(struct copier *copier);
 
-/* Returns MS_EUSAGE if the source is the target, which must not be a standby. */
+/* Returns MS_EUSAGE if the source is the target. Do not call this if the target is a standby. */
 int copier_check_distinct(struct copier *copier, struct ms_err *err);
 
 /* Counts the target's keys in the copied range, and stores the result in copier->keys. */

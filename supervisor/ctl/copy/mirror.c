@@ -29,9 +29,9 @@
 #define ONCE_ATTEMPTS_MAX 5
 
 /*
- * The source's auth revision is read at the first interval. A source that has none is copied at the
- * second. After a copy, the pause is at least USERS_PAUSE_FACTOR times as long as the copy took,
- * because no keys are copied during that time.
+ * The source's auth revision is read every USERS_CHECK_MS. If the source has no auth revision, its
+ * users and roles are copied every USERS_COPY_MS. After a copy, the pause is at least
+ * USERS_PAUSE_FACTOR times as long as the copy took, because no keys are copied during that time.
  */
 #define USERS_CHECK_MS     1000
 #define USERS_COPY_MS      60000

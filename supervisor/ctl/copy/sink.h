@@ -53,10 +53,11 @@ bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, 
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*
- * Writes the last pending change of each key. The write is atomic in a standby, and otherwise only
- * if it fits in one request. Returns MS_ENOENT if the target lacks a lease, and MS_ERANGE if the
- * changes exceed MS_STANDBY_STAGED_BYTES_MAX in a standby. If the target cannot store a key, the
- * error names that key. No changes are pending afterwards, even on error.
+ * Writes the last pending change of each key. In a standby, the write is always atomic. In another
+ * target, it is atomic only if it fits in one request. Returns MS_ENOENT if the target lacks a
+ * lease, and MS_ERANGE if the changes exceed MS_STANDBY_STAGED_BYTES_MAX in a standby. If the
+ * target cannot store a key, the error names that key. No changes are pending afterwards, even on
+ * error.
  */
 int copy_sink_flush(struct copy_sink *sink, struct ms_err *err);
 

@@ -163,7 +163,10 @@ static json_t *grant_id(const struct ms_auth_change *change)
     return id;
 }
 
-/* Revokes a role or a permission, unless the source grants it too and a client may be using it. */
+/*
+ * Revokes a role or a permission. Keeps one that the source also grants, because a client may be
+ * using it.
+ */
 static int revoke_grant(const struct pass *pass, const struct ms_auth_change *change,
                         struct ms_err *err)
 {
