@@ -19,7 +19,10 @@
 
 #include "common/clock.h"
 
-/* The time between the starts of two requests, or a yield, is short if it is less than this. */
+/*
+ * A yield, or the time between the starts of two requests, is short if it lasts less than this
+ * duration.
+ */
 #define MS_BUSY_POLL_SHORT_NS MS_CLOCK_NS_PER_MS
 /* Polling starts after this many consecutive requests with a short time between them. */
 #define MS_BUSY_POLL_STREAK 16u

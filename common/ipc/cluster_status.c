@@ -106,7 +106,10 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
     return out;
 }
 
-/* Returns the member's placement. Until the membership can hold it, it comes from the report. */
+/*
+ * Returns the member's placement. Before cluster version 3, the membership cannot hold a placement,
+ * so the result comes from the member's health report.
+ */
 static const struct ms_placement *placement_of(const struct ms_raft_status *raft,
                                                const struct ms_status_member *member)
 {

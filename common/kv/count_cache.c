@@ -34,8 +34,9 @@ static int compare_starts(const struct ms_range_count *a, const struct ms_range_
 }
 
 /*
- * Returns true if `entry` starts at or before the second possible key of `range`. That key counts
- * because a client may start a page at the last key that it has already received.
+ * Returns true if `entry` starts at or before the second possible key of `range`, which is its
+ * start key followed by a zero byte. That key is accepted because a client may start a page at the
+ * last key that it has already received.
  */
 static bool starts_before(const struct ms_range_count *entry, const struct ms_key_range *range)
 {

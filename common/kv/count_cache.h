@@ -52,7 +52,8 @@ const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache 
 
 /*
  * Like ms_count_cache_find_at(), but also accepts an earlier revision. Returns only a count that
- * starts at or before the second possible key of the range.
+ * starts at or before the second possible key of the range, which is its start key followed by a
+ * zero byte.
  */
 const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
                                                        const struct ms_key_range *range,

@@ -79,7 +79,7 @@ enum ms_mirror_action {
      * current one. A cluster without keys that has never been a standby becomes one.
      */
     MS_MIRROR_ATTACH = 2,
-    MS_MIRROR_WRITE = 3, /* writes the leases, or the staged keys, the keys and the position */
+    MS_MIRROR_WRITE = 3, /* writes either leases, or keys (staged first) and the position */
     MS_MIRROR_STAGE = 4, /* stores the keys for a later MS_MIRROR_WRITE */
     MS_MIRROR_AUTH = 5,  /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
     /* makes any cluster a standby without a source, and keeps its data */
@@ -127,7 +127,7 @@ enum ms_mirror_action ms_import_mirror_action(const uint8_t *data, size_t len_by
  */
 bool ms_import_grows_store(const uint8_t *data, size_t len_bytes);
 
-/* Encodes the header and the mirror section of a batch, and returns the address after it. */
+/* Encodes the header and the mirror section of a batch, and returns the address after them. */
 uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst);
 
 /* Encodes a key without its mod revision, and returns the address after it. */

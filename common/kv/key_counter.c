@@ -13,7 +13,7 @@
 
 /*
  * Few ranges hold nearly all keys of the store. The keys outside the range are therefore counted in
- * turns that are shorter by this factor, which limits the work that is wasted on other ranges.
+ * turns that are shorter by this factor, which limits the wasted work for a typical range.
  */
 #define OUTSIDE_DIVISOR 8
 
@@ -48,7 +48,7 @@ static void add_scan(const struct ms_key_counter *counter, struct tally *tally, 
     scan.revision = counter->options.op->get.revision;
     scan.keys_only = true;
     scan.skipped_keys = &tally->keys;
-    scan.include_deleted = true; /* They take time too, so they must be able to end a turn. */
+    scan.include_deleted = true; /* Deleted keys take time too, so they count toward a turn. */
     tally->scans[tally->scan_count++] = scan;
 }
 

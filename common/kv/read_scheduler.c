@@ -4,8 +4,9 @@
 
 /*
  * Limits on the bytes scanned when a read is first tried in a single step. A read that exceeds the
- * limit is queued. While at least BUSY_QUEUE_LENGTH reads are queued, such a read starts over, so
- * that the queue does not hold many partial results. The smaller limit then wastes less work.
+ * limit is queued. While at least BUSY_QUEUE_LENGTH reads are queued, a newly queued read discards
+ * its first try and starts over, so that the queue does not hold many partial results. The smaller
+ * limit then wastes less work.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)

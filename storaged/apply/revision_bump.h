@@ -93,7 +93,7 @@ struct revision_bump_promotion {
 /*
  * Returns the revision at which a promoted standby continues. It exceeds the revisions that the
  * source can have used since synced_ms, under the same assumption about the write rate as a
- * restore. It also exceeds those of a source that has itself been restored in the meantime.
+ * restore. It also exceeds the revisions of a source that has itself been restored in the meantime.
  */
 uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *promotion);
 

@@ -246,7 +246,10 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
         batch_size->bytes += MS_AUTH_HEADER_BYTES;
     }
     if (mirror->action == MS_MIRROR_WRITE && mirror->part > 0) {
-        /* Only a key with a lease needs more than the two operations of a range deletion. */
+        /*
+         * A staged key needs two operations, as in a range deletion. Only a key with a lease needs
+         * more.
+         */
         const size_t factor = lease_table_count(step->apply->lease_table) > 0 ? 2 : 1;
 
         batch_size->operations += 2 * factor * standby->staged_keys;
@@ -421,7 +424,10 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
         (is_promotion && step->apply->standby.role != MS_STANDBY_ACTIVE)) {
         return return_state(step);
     }
-    /* Any other action abandons the staged keys. The leases that they name thus still exist. */
+    /*
+     * An action that does not continue the staged parts discards them. No action can therefore end
+     * a lease that a staged key still refers to.
+     */
     rc = import->mirror.part == 0 ? discard_staged(step) : MS_OK;
     if (rc == MS_OK) {
         rc = run_action(step, import);

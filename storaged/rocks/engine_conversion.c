@@ -22,7 +22,10 @@
 #define STORED_SCANNING 0
 #define STORED_DONE     1
 
-/* Amount of data that may be examined between two ticks. It leaves most of the time to requests. */
+/*
+ * Amount of data that may be examined between two ticks. The limit leaves most of the time for
+ * requests.
+ */
 #define TICK_BYTES (UINT64_C(32) << 20)
 
 /* Amount of data that one step examines for each unit of its budget. */
@@ -32,8 +35,9 @@
 #define ROW_BYTES 64
 
 /*
- * A manual compaction starts when rows of RECLAIM_BYTES in total have been replaced. The minimum
- * applies after the scan and when disk space is low. Less data is left to automatic compactions.
+ * A manual compaction starts when rows of RECLAIM_BYTES in total have been replaced. After the
+ * scan, or when disk space is low, the threshold is RECLAIM_BYTES_MIN instead. Automatic
+ * compactions reclaim smaller amounts.
  */
 #define RECLAIM_BYTES     (UINT64_C(1) << 30)
 #define RECLAIM_BYTES_MIN (UINT64_C(8) << 20)

@@ -3,7 +3,7 @@
  */
 #include "storaged/rocks/private.h"
 
-/* Number of splits between two ticks. It leaves most of the time to requests. */
+/* Number of splits between two ticks. The limit leaves most of the time for requests. */
 #define TICK_SPLITS 512
 
 /* A split reads at most this many bytes of inline values, even if that leaves a small bucket. */

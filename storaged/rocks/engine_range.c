@@ -161,9 +161,10 @@ struct walk {
 };
 
 /*
- * If the current key is the first that the scan finds in its bucket of the count index, counts the
- * whole buckets from there on whose counts are valid for the scan. Returns the first bucket that
- * must be scanned, or NULL if no bucket was skipped.
+ * Skips buckets of the count index, and adds their counts to *skipped_keys. Does so only if the
+ * current key is the first that the scan finds in its bucket. Starts at that bucket, and continues
+ * while the buckets lie within the range and their counts are valid at the scan's revision. Returns
+ * the first bucket that must be scanned, or NULL if no bucket was skipped.
  */
 static const struct rocks_count_bucket *skip_buckets(struct walk *walk)
 {

@@ -345,7 +345,10 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
     if (name[0] != ENGINE_RECORD_CLUSTER_VERSION) {
         return install_write(engine, err);
     }
-    /* The records precede the changes, so this store has no values that need a conversion. */
+    /*
+     * A snapshot's records precede its changes, so no value has been installed yet, and none needs
+     * a conversion.
+     */
     rc = rocks_engine_write_batch(engine, err);
     if (rc == MS_OK) {
         rc = rocks_engine_check_version(engine, err);

@@ -50,7 +50,10 @@ int rocks_engine_load_value(struct rocks_engine *engine, struct ms_kv *kv, bool 
     }
     rocks_value_release(engine->db, value);
     rocks_layout_history_key(kv->mod_revision, kv->sub, rev);
-    /* A scan caches only blocks that hold several values, because it may need the others next. */
+    /*
+     * A scan caches only blocks that hold several values, because it may need the block's other
+     * values next.
+     */
     rc = in_scan && kv->value_bytes >= ROCKS_BLOCK_BYTES
              ? rocks_get_uncached(engine->db, &key, value, err)
              : rocks_get(engine->db, NULL, &key, value, err);
