@@ -5,13 +5,6 @@
 #include "storaged/apply/private.h"
 
 /*
- * 2020-01-01 in Unix milliseconds. After a restore from a backup, the first Raft term is the number
- * of milliseconds since this date, and the first revision is a multiple of that term. Counting from
- * a recent date keeps both numbers below 2^53 for a long time.
- */
-#define EPOCH_MS UINT64_C(1577836800000)
-
-/*
  * After a restore from a backup, the first Raft term is a timestamp. Terms from TERM_MIN up to
  * TERM_MAX are treated as such timestamps. TERM_MIN is the start of 2025. TERM_MAX prevents an
  * overflow when the term is multiplied by a constant to get the first revision after the restore.
@@ -35,7 +28,7 @@ static bool is_time_based(raft_term term)
 
 raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term)
 {
-    uint64_t now = wall_ms > EPOCH_MS ? wall_ms - EPOCH_MS : 0;
+    uint64_t now = ms_revision_clock_ms(wall_ms);
 
     if (now > last_term) {
         return now;

@@ -33,6 +33,7 @@
 #include <stdint.h>
 
 #include "common/kv/kv.h"
+#include "common/kv/revision_clock.h"
 #include "common/le.h"
 #include "common/types.h"
 
@@ -42,7 +43,7 @@
  * exceeds every revision of the old cluster, provided that the old cluster averaged fewer than
  * REVISION_BUMP_PER_TERM revisions per millisecond.
  */
-#define REVISION_BUMP_PER_TERM      UINT64_C(64)
+#define REVISION_BUMP_PER_TERM      MS_REVISION_CLOCK_PER_MS
 #define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
 
 /* The lowest revision that has 15 decimal digits. */

@@ -13,6 +13,9 @@ from proxy import grpc_error, proxy
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby.md"
 MIRROR_CALL = "/metastorepb.Migration/Mirror"
+# See common/kv/revision_clock.h.
+REVISION_EPOCH_S = 1577836800
+REVISIONS_PER_S = 64000
 
 
 class Interruptions(MirrorCase):
@@ -364,3 +367,6 @@ class Behavior(MirrorCase):
             self.source, self.node = self.node, self.source
             self.assert_mirrored()
             self.assertGreater(int(self.at_source("put", "/after", "")), last)
+        # A restore continues at the revision of its time, so the switchovers must not have passed that.
+        in_ten_seconds = (time.time() + 10 - REVISION_EPOCH_S) * REVISIONS_PER_S
+        self.assertLess(int(self.at_source("put", "/last", "")), in_ten_seconds)

@@ -115,6 +115,7 @@ static const struct rpc_case rpc_cases[] = {
     {ID_BACKUP, ROOT, NULL, "", NULL},
     {ID_BACKUP, ROOT, NULL, "\010\001", NULL},
     {ID_IMPORT, ROOT, NULL, "", NULL},
+    {ID_MIRROR, ROOT, NULL, "", NULL},
     {ID_HEALTH_CHECK, PUBLIC, NULL, "", NULL},
     {ID_HEALTH_WATCH, PUBLIC, NULL, "", NULL},
     {ID_REFLECT, PUBLIC, NULL, "\072\001*", NULL},

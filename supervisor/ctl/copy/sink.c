@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/kv/command.h"
+#include "common/kv/revision_clock.h"
 #include "supervisor/ctl/copy/auth_calls.h"
 
 /*
@@ -21,7 +23,21 @@
 
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
 {
-    sink->floor = MAX(sink->floor, (source_revision / FLOOR_STEP + 2) * FLOOR_STEP);
+    const uint64_t floor = (source_revision / FLOOR_STEP + 2) * FLOOR_STEP;
+    const uint64_t by_clock = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
+    /*
+     * The revision of a recently restored or promoted source is close to the clock's. The usual
+     * margin would put its standby hours ahead of the clock, and a later restore of an older backup
+     * would then continue at a lower revision.
+     */
+    const bool must_follow_clock =
+        sink->is_mirror && floor > by_clock && source_revision < by_clock + FLOOR_STEP;
+
+    if (!must_follow_clock) {
+        sink->floor = MAX(sink->floor, floor);
+    } else if (sink->floor <= source_revision) {
+        sink->floor = MAX(by_clock, source_revision + 1000 * MS_REVISION_CLOCK_PER_MS);
+    }
 }
 
 /* Completes a request and sends it. `mirror` is used only for a standby. */

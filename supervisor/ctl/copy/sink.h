@@ -30,7 +30,7 @@ struct copy_sink {
 
 /*
  * Notes that the source has reached a revision. From the next write on, the target's revisions are
- * at least a billion higher.
+ * higher, normally by at least a billion.
  */
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
 
