@@ -73,7 +73,8 @@ void leader_policy_transfer_started(struct leader_policy *policy, node_id target
 
 /*
  * Ranks a voter as the successor of a leader that must give up leadership. A higher rank is better.
- * Voters that are healthy and caught up come first, in order of priority.
+ * Voters that are healthy and caught up come first, in order of priority. A voter in backoff ranks
+ * just above priority 0.
  */
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);

@@ -88,7 +88,7 @@ enum rocks_layout_cf {
 
 /*
  * User values of at least this size are separated. A smaller value costs less to scan past than to
- * look up. Never lower this limit: physical compaction relies on it for existing rows.
+ * look up. Never change this limit: decoding and physical compaction rely on it for existing rows.
  */
 #define ROCKS_LAYOUT_LARGE_BYTES 1024
 

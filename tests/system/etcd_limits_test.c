@@ -14,6 +14,9 @@ SYSTEM_SUITE(etcd_limits);
 
 #define ALL_KEYS  "\"key\":\"AA==\",\"range_end\":\"AA==\""
 #define COUNT_ALL "{\"request_range\":{" ALL_KEYS ",\"count_only\":true}},"
+/* Unlike a count, this request must visit every key. */
+#define SCAN_ALL \
+    "{\"request_range\":{" ALL_KEYS ",\"limit\":1,\"keys_only\":true,\"sort_target\":\"MOD\"}},"
 
 static char text[1 << 20];
 
@@ -75,7 +78,7 @@ static void scan_many_keys(void)
     int fd;
 
     put_hundreds(100);
-    fd = begin_call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,
+    fd = begin_call("/v3/kv/txn", repeat("{\"success\":[", SCAN_ALL, 127,
                                          "{\"request_range\":{\"key\":\"eA==\"}}]}"));
     for (; !has_response(fd, 0); served++) {
         ASSERT_STATUS(http_get(client, "/0/0", &response), 200);
@@ -85,7 +88,7 @@ static void scan_many_keys(void)
     cr_assert_not_null(strstr(text, "\"count\":\"10000\""), "%s", text);
     (void)close(fd);
     /*
-     * The same large transaction is rejected if it contains a write. A transaction that writes
+     * A large transaction is rejected if it contains a write. A transaction that writes
      * cannot be executed in small steps, as a read-only one can.
      */
     ASSERT_STATUS(call("/v3/kv/txn", repeat("{\"success\":[", COUNT_ALL, 127,

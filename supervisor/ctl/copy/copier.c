@@ -361,13 +361,16 @@ struct walk {
     copier_difference_fn *on_difference;
     void *ctx;
     bool is_copy;
+    bool needs_equal_versions; /* If false, a key may have a higher version in the target. */
 };
 
 /* A key also differs if a client that moves to the target would see its revision go backward. */
-static bool differs(const struct record *wanted, const struct record *found)
+static bool differs(const struct walk *walk, const struct record *wanted,
+                    const struct record *found)
 {
     return wanted->lease != found->lease || wanted->create_revision != found->create_revision ||
            wanted->mod_revision > found->mod_revision || wanted->version > found->version ||
+           (walk->needs_equal_versions && wanted->version != found->version) ||
            bytes_compare(wanted->value, found->value) != 0;
 }
 
@@ -387,7 +390,7 @@ static int compare_page(const struct walk *walk, struct scan *target, struct ms_
             const struct record deletion = {.key = found->key, .is_deletion = true};
 
             rc = walk->on_difference(walk->ctx, &deletion, err);
-        } else if (order < 0 || differs(&page->at[at], found)) {
+        } else if (order < 0 || differs(walk, &page->at[at], found)) {
             rc = walk->on_difference(walk->ctx, &page->at[at], err);
         }
         at += order <= 0;
@@ -507,7 +510,10 @@ static int copy_all_leases(struct copier *copier, struct ms_err *err)
 /* Starts to watch the source after sink.position, and copies the keys that are not copied yet. */
 static int watch_and_walk(struct copier *copier, struct ms_err *err)
 {
-    struct walk walk = {.on_difference = fix_difference, .ctx = copier, .is_copy = true};
+    struct walk walk = {.on_difference = fix_difference,
+                        .ctx = copier,
+                        .is_copy = true,
+                        .needs_equal_versions = copier->sink.is_mirror};
 
     copier->is_equal = false;
     copier->revision = copier->sink.position.revision;

@@ -28,6 +28,8 @@ struct lease {
     uint64_t seen_round; /* The last round in which the source had the lease. */
     /* A revision of the source by which the lease had ended, or 0 if the lease may still exist. */
     uint64_t ended_by;
+    /* True if the lease had already ended when it was copied, so that its TTL is unknown. */
+    bool is_placeholder;
 };
 
 static struct lease *lease_of(struct ms_hash_node *link)
@@ -94,7 +96,7 @@ static int read_ttls(struct copy_leases *leases, const uint64_t *ids, size_t cou
 }
 
 static int remember(struct copy_leases *leases, const struct v3_import_lease *granted,
-                    struct ms_err *err)
+                    bool is_placeholder, struct ms_err *err)
 {
     struct lease *lease = find(leases, (uint64_t)granted->id);
 
@@ -110,6 +112,7 @@ static int remember(struct copy_leases *leases, const struct v3_import_lease *gr
     }
     leases->ended_count -= lease->ended_by != 0;
     lease->ended_by = 0;
+    lease->is_placeholder = is_placeholder;
     lease->ttl_s = granted->ttl;
     lease->seen_round = leases->round;
     return MS_OK;
@@ -135,7 +138,7 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
                                          .ttl = MAX(ttls_s[i], 1),
                                          .hold = leases->sink->is_mirror ? 0 : hold_s(leases),
                                          .action = V3_IMPORT_GRANT};
-            rc = remember(leases, &grants[grant_count++], err);
+            rc = remember(leases, &grants[grant_count++], ttls_s[i] == 0, err);
         }
     }
     return rc == MS_OK ? copy_sink_write_leases(leases->sink, grants, grant_count, err) : rc;
@@ -149,7 +152,7 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     int rc = copy_source_list_leases(&target, &ids, &count, err);
 
     for (size_t i = 0; rc == MS_OK && i < count; i++) {
-        rc = remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, err);
+        rc = remember(leases, &(struct v3_import_lease){.id = (int64_t)ids[i]}, false, err);
     }
     free(ids);
     return rc;
@@ -317,7 +320,7 @@ static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t coun
     for (size_t i = 0; i < count; i++) {
         struct lease *lease = find(leases, ids[i]);
 
-        if (lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0) {
+        if (lease != NULL && lease->ttl_s != 0 && lease->ended_by == 0 && !lease->is_placeholder) {
             lease->seen_round = leases->round;
         } else if (leases->source->prefix.len_bytes == 0) {
             ids[new_count++] = ids[i];
@@ -354,7 +357,8 @@ int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, 
     leases->round++;
     if (rc == MS_OK) {
         count = note_listed(leases, ids, count);
-    } else if (rc == MS_EPERM) {
+    } else if (leases->cannot_list ||
+               (rc == MS_EPERM && message_error_has(err, "permission denied"))) {
         leases->cannot_list = true;
         rc = ask_for_each(leases, err);
     }

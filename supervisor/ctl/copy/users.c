@@ -513,7 +513,7 @@ int copy_users_sync(struct copy_users *users, struct ms_err *err)
         return MS_OK;
     }
     rc = copy_source_has_users(users->source, &has_any, err);
-    if (rc == MS_EPERM) {
+    if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
         users->is_denied = true;
         users->warn(users->ctx, "users and roles are not copied, and authentication is not enabled "
                                 "in the target, because the source's user lacks the root role");
