@@ -1,27 +1,37 @@
 #include "common/busy_poll.h"
 
 #include <sched.h>
+#include <sys/param.h>
+
+/* These values keep polling on after one or two slow requests, and turn it off after more. */
+#define SCORE_MAX    (2 * MS_BUSY_POLL_SCORE_MIN)
+#define LATE_PENALTY (MS_BUSY_POLL_SCORE_MIN / 2)
 
 /*
  * A long yield suspends polling for this multiple of its duration. On a busy machine, polling
  * therefore wastes about 1% of a client's time.
  */
+#define LONG_YIELD_NS  MS_CLOCK_NS_PER_MS
 #define SUSPEND_FACTOR 100u
 #define SUSPEND_NS_MAX (1000 * MS_CLOCK_NS_PER_MS)
 
 bool ms_busy_poll_update(struct ms_busy_poll *poll, struct ms_busy_poll_load load,
                          struct ms_instant now)
 {
-    if (load.in_flight > 1 || ms_clock_elapsed_ns(poll->started_at, now) >= MS_BUSY_POLL_SHORT_NS) {
-        poll->streak = 0;
-    } else if (load.started != poll->started && poll->streak < MS_BUSY_POLL_STREAK) {
-        poll->streak++;
-    }
     if (load.started != poll->started) {
+        if (ms_clock_elapsed_ns(poll->started_at, now) < MS_BUSY_POLL_INTERVAL_NS) {
+            poll->score = MIN(poll->score + 1, SCORE_MAX);
+        } else {
+            poll->score -= MIN(poll->score, LATE_PENALTY);
+        }
         poll->started = load.started;
         poll->started_at = now;
     }
-    return poll->is_enabled && load.in_flight == 1 && poll->streak == MS_BUSY_POLL_STREAK &&
+    if (load.in_flight > 1) {
+        poll->score = 0;
+    }
+    return poll->is_enabled && load.in_flight == 1 && poll->score >= MS_BUSY_POLL_SCORE_MIN &&
+           ms_clock_elapsed_ns(poll->started_at, now) < MS_BUSY_POLL_INTERVAL_NS &&
            now.ns >= poll->suspended_until.ns;
 }
 
@@ -30,7 +40,7 @@ void ms_busy_poll_record_yield(struct ms_busy_poll *poll, struct ms_instant begi
 {
     const uint64_t yield_ns = ms_clock_elapsed_ns(begin, end);
 
-    if (yield_ns >= MS_BUSY_POLL_SHORT_NS) {
+    if (yield_ns >= LONG_YIELD_NS) {
         const uint64_t suspend_ns = yield_ns * SUSPEND_FACTOR;
 
         poll->suspended_until.ns =

@@ -20,12 +20,12 @@
 #include "common/clock.h"
 
 /*
- * A yield, or the time between the starts of two requests, is short if it lasts less than this
- * duration.
+ * A request follows the previous one closely if it starts within this time. A loop also polls for
+ * at most this time per request.
  */
-#define MS_BUSY_POLL_SHORT_NS MS_CLOCK_NS_PER_MS
-/* Polling starts after this many consecutive requests with a short time between them. */
-#define MS_BUSY_POLL_STREAK 16u
+#define MS_BUSY_POLL_INTERVAL_NS (2 * MS_CLOCK_NS_PER_MS)
+/* Polling starts after this many requests that followed the previous one closely. */
+#define MS_BUSY_POLL_SCORE_MIN 16u
 
 /* The requests that an event loop handles. */
 struct ms_busy_poll_load {
@@ -36,7 +36,7 @@ struct ms_busy_poll_load {
 /* The state of one event loop. A zeroed struct never polls. */
 struct ms_busy_poll {
     bool is_enabled;
-    uint32_t streak; /* consecutive requests that started a short time after the previous one */
+    uint32_t score; /* rises with each request that follows closely, and falls with others */
     uint64_t started;
     struct ms_instant started_at;
     struct ms_instant suspended_until;

@@ -33,7 +33,7 @@ static unsigned run_requests(unsigned count, uint64_t interval_ns, uint64_t in_f
 
 Test(busy_poll, polls_for_a_client_that_sends_one_request_after_another)
 {
-    cr_assert_eq(run_requests(100, 300 * US, 1), 100 - MS_BUSY_POLL_STREAK);
+    cr_assert_eq(run_requests(100, 300 * US, 1), 100 - MS_BUSY_POLL_SCORE_MIN);
 }
 
 Test(busy_poll, does_not_poll_if_disabled)
@@ -44,10 +44,10 @@ Test(busy_poll, does_not_poll_if_disabled)
 
 Test(busy_poll, does_not_poll_for_infrequent_or_concurrent_requests)
 {
-    cr_assert_eq(run_requests(100, MS_BUSY_POLL_SHORT_NS, 1), 0);
+    cr_assert_eq(run_requests(100, MS_BUSY_POLL_INTERVAL_NS, 1), 0);
     for (int i = 0; i < 10; i++) {
         cr_assert_eq(run_requests(1, 10 * US, 2), 0);
-        cr_assert_eq(run_requests(MS_BUSY_POLL_STREAK - 1, 10 * US, 1), 0);
+        cr_assert_eq(run_requests(MS_BUSY_POLL_SCORE_MIN - 1, 10 * US, 1), 0);
     }
 }
 
@@ -61,9 +61,14 @@ Test(busy_poll, does_not_poll_without_a_request)
 Test(busy_poll, stops_when_a_request_takes_long)
 {
     cr_assert_gt(run_requests(100, 300 * US, 1), 0);
-    cr_assert(polls_after(MS_BUSY_POLL_SHORT_NS - 1, 1));
+    cr_assert(polls_after(MS_BUSY_POLL_INTERVAL_NS - 1, 1));
     cr_assert_not(polls_after(1, 1));
-    cr_assert_eq(run_requests(MS_BUSY_POLL_STREAK, 300 * US, 1), 0);
+}
+
+Test(busy_poll, stops_after_several_late_requests)
+{
+    cr_assert_gt(run_requests(100, 300 * US, 1), 0);
+    cr_assert_eq(run_requests(100, MS_BUSY_POLL_INTERVAL_NS, 1), 2);
 }
 
 Test(busy_poll, a_long_yield_suspends_polling_for_a_limited_time)
