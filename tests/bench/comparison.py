@@ -231,7 +231,8 @@ def compact(server):
 
 def put_during_maintenance(server, args, data, rate):
     """Sends Puts at a fixed rate until a compaction, a backup and a snapshot have completed."""
-    fill(server, args, **data)  # one more revision of every key, for the compaction to delete
+    for _ in range(2):  # the second revision of every key makes the first one obsolete
+        fill(server, args, **data)
     marker = snapshot_marker(server)
     with Run(server, args, "paced", rate=rate, connections=8, **data) as run:
         began = time.monotonic()
@@ -247,23 +248,36 @@ def put_during_maintenance(server, args, data, rate):
         return {**run.result(), "offered": rate}
 
 
+@contextlib.contextmanager
+def maintenance_server(directory, args, name):
+    """Yields a running server without data, so that no measurement inherits the history of another."""
+    with tempfile.TemporaryDirectory(dir=directory) as where:
+        server = make_server(where, name, args.contenders[name], False)
+        if isinstance(server, Etcd):
+            server.options += ["--snapshot-count", str(SNAPSHOT_ENTRIES)]
+        try:
+            server.start()
+            yield server
+        finally:
+            server.clean()
+
+
 def maintenance(results, directory, args):
     data = {"keys": max(args.keys // 10, 1), "value_bytes": LIST_VALUE_BYTES}
-    with created(directory, args) as servers:
-        half = {}
-        for server in servers:
-            if isinstance(server, Etcd):
-                server.options += ["--snapshot-count", str(SNAPSHOT_ENTRIES)]
-            server.start()
+    half = {}
+    for name in args.contenders:
+        with maintenance_server(directory, args, name) as server:
             fill(server, args, **data)
             maximum = measure(server, args, **load("put", 8, 64), seconds=args.seconds, **data)["per_second"]
-            half[server.name] = max(round(maximum / 2), 1)
-        for server in interleaved(servers, args.rounds):
-            result = put_during_maintenance(server, args, data, half[server.name])
+            half[name] = max(round(maximum / 2), 1)
+    for name in interleaved(list(half), args.rounds):
+        with maintenance_server(directory, args, name) as server:
+            result = put_during_maintenance(server, args, data, half[name])
             record(results, "maintenance", server, result)
-            if half[server.name] > min(half.values()):
+        if half[name] > min(half.values()):
+            with maintenance_server(directory, args, name) as server:
                 result = put_during_maintenance(server, args, data, min(half.values()))
-            record(results, "maintenance-equal", server, result)
+        record(results, "maintenance-equal", server, result)
 
 
 PARTS = {
