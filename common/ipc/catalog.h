@@ -522,7 +522,7 @@ struct ms_snap_reverify {
  * last SNAP_PROGRESS. Each SNAP_PROGRESS acknowledges all earlier writes. Only one transfer is
  * active at a time, and a new SNAP_RECEIVE silently ends the previous one.
  */
-#define MS_SNAP_WINDOW_BYTES (1024u * 1024u)
+#define MS_SNAP_WINDOW_BYTES (8u * 1024u * 1024u)
 
 struct ms_snap_receive {
     uint64_t transfer; /* transfer id chosen by raftd */
