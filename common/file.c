@@ -15,7 +15,7 @@ int ms_file_open(int dir_fd, const char *name, int flags)
 
     if (fd < 0) {
         if (errno == ENXIO) {
-            errno = EISNAM; /* ENXIO means a socket, or a FIFO that has no reader */
+            errno = EISNAM; /* report a socket or a FIFO like any other special file */
         }
         return -1;
     }

@@ -79,7 +79,7 @@ enum ms_mirror_action {
      * current one. A cluster without keys that has never been a standby becomes one.
      */
     MS_MIRROR_ATTACH = 2,
-    MS_MIRROR_WRITE = 3, /* writes either leases, or keys (staged first) and the position */
+    MS_MIRROR_WRITE = 3, /* writes a batch of leases, or a batch of keys and the progress */
     MS_MIRROR_STAGE = 4, /* stores the keys for a later MS_MIRROR_WRITE */
     MS_MIRROR_AUTH = 5,  /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
     /* makes any cluster a standby without a source, and keeps its data */

@@ -44,7 +44,7 @@ struct api_backup {
     int fd;
     raft_index snapshot_index;
     bool had_space;    /* true if there was enough disk space at some time during this backup */
-    bool is_streaming; /* true if the output of `stream` belongs to this backup */
+    bool is_streaming; /* true once `stream` has been started for this backup, not an earlier one */
     struct export_stream *stream; /* created for the slot's first backup, and then reused */
 };
 

@@ -397,7 +397,7 @@ static int convert(struct reader *reader, struct ms_err *err)
     if (rc != MS_OK) {
         return rc;
     }
-    /* Version 2 is the first one that has users and roles. */
+    /* metastore supports users and roles from its cluster version 2 on. */
     info->cluster_version = MS_CLUSTER_VERSION_2;
     /* The tombstones at the compact revision are kept, so that a watch can start there. */
     info->compacted_to = MAX(info->meta.compact_revision, 1) - 1;

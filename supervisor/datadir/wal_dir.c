@@ -86,7 +86,7 @@ static int remove_old_log(struct datadir *datadir, const struct paths *paths, st
     char log_dir[PATH_MAX];
     int rc = MS_OK;
 
-    /* After a move back to an earlier place, a leftover link can point to the current log. */
+    /* If the log was moved back, the old link points to the current log, which must be kept. */
     if (!is_same_file(paths->old, paths->link) && log_owner_resolve(paths->old, log_dir)) {
         rc = claim(datadir, paths, log_dir, err);
         if (rc == MS_OK) {
