@@ -3,13 +3,18 @@
 #include <sched.h>
 #include <sys/param.h>
 
-/* These values keep polling on after one or two slow requests, and turn it off after more. */
+/*
+ * A request that closely follows the previous one raises the score by 1, and a late request lowers
+ * it by LATE_PENALTY. From the maximum score, polling continues after two late requests and stops
+ * after the third.
+ */
 #define SCORE_MAX    (2 * MS_BUSY_POLL_SCORE_MIN)
 #define LATE_PENALTY (MS_BUSY_POLL_SCORE_MIN / 2)
 
 /*
- * A long yield suspends polling for this multiple of its duration. On a busy machine, polling
- * therefore wastes about 1% of a client's time.
+ * If yielding the core takes at least LONG_YIELD_NS, polling is suspended for SUSPEND_FACTOR times
+ * as long as the yield took. On a busy machine, polling therefore wastes about 1% of a client's
+ * time.
  */
 #define LONG_YIELD_NS  MS_CLOCK_NS_PER_MS
 #define SUSPEND_FACTOR 100u

@@ -1,15 +1,15 @@
 /*
  * Decides when an event loop polls for its next event instead of sleeping.
  *
- * A write passes through several processes. If it is the only request, each of them is woken on an
- * idle core, which can take longer than the work itself. Polling avoids that delay, but uses CPU
- * time. A loop therefore polls only if all of the following hold:
+ * A write passes through several processes. If no other request is running, each of these processes
+ * must be woken on an idle core, which can take longer than the work itself. Polling avoids that
+ * delay, but uses CPU time. A loop therefore polls only if all of the following hold:
  *
- * - Exactly one request is in flight. Concurrent requests keep the cores busy without polling.
- * - The recent requests followed each other closely. This identifies a client whose
- *   speed is limited by the latency of the node, and excludes slow disks and distant peers.
- * - No other thread has needed the core for long. The loop yields the core between two polls, and
- *   suspends polling if it does not get the core back soon.
+ * - Exactly one request is in flight. Concurrent requests keep the cores busy without polling. -
+ * The recent requests followed each other closely. This identifies a client whose speed is limited
+ * by the latency of the node, and excludes slow disks and distant peers. - No other thread has
+ * needed the core for long. The loop yields the core between two polls, and suspends polling if it
+ * does not get the core back soon.
  */
 #ifndef METASTORE_COMMON_BUSY_POLL_H
 #define METASTORE_COMMON_BUSY_POLL_H
@@ -36,7 +36,7 @@ struct ms_busy_poll_load {
 /* The state of one event loop. A zeroed struct never polls. */
 struct ms_busy_poll {
     bool is_enabled;
-    uint32_t score; /* rises with each request that follows closely, and falls with others */
+    uint32_t score; /* rises if a request closely follows the previous one, and falls otherwise */
     uint64_t started;
     struct ms_instant started_at;
     struct ms_instant suspended_until;
@@ -50,8 +50,9 @@ bool ms_busy_poll_update(struct ms_busy_poll *poll, struct ms_busy_poll_load loa
                          struct ms_instant now);
 
 /*
- * Records that the loop yielded its core from `begin` until `end`. A long yield suspends polling,
- * because a sleeping thread gets a contended core back sooner than one that yields.
+ * Records that the loop yielded its core from `begin` until `end`. A long yield means that other
+ * threads need the core, so polling is suspended. On a contended core, a thread that sleeps gets to
+ * run again sooner than one that yields.
  */
 void ms_busy_poll_record_yield(struct ms_busy_poll *poll, struct ms_instant begin,
                                struct ms_instant end);

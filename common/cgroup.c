@@ -1,7 +1,7 @@
 /*
- * The file `cgroup` names the process's group in each hierarchy, and `mountinfo` tells where that
- * hierarchy is mounted; see cgroups(7) and proc(5). In a container, often only a subtree is
- * mounted.
+ * Reads the limits of the process's control group. /proc/self/cgroup names the process's group in
+ * each hierarchy, and /proc/self/mountinfo tells where that hierarchy is mounted; see cgroups(7)
+ * and proc(5). In a container, often only a subtree is mounted.
  */
 #include "common/cgroup.h"
 
@@ -70,7 +70,10 @@ static void lower_to_memory_limit(const char *directory, uint64_t *limit)
     lower_to(directory, "memory.stat", "hierarchical_memory_limit ", limit);
 }
 
-/* The quotas may have different periods, so the result only tells whether there is a quota. */
+/*
+ * Lowers *limit to the CPU quota of the cgroup `directory`. The quota's period is ignored, so the
+ * result is useful only to tell whether a quota exists.
+ */
 static void lower_to_cpu_quota(const char *directory, uint64_t *limit)
 {
     lower_to(directory, "cpu.max", "", limit);

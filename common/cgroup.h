@@ -15,8 +15,8 @@
 uint64_t ms_cgroup_memory_limit_bytes(const char *proc_dir);
 
 /*
- * Returns true if the process's cgroup or one of its ancestors has a CPU quota. proc_dir is as
- * above.
+ * Returns true if the process's cgroup or one of its ancestors has a CPU quota. proc_dir is
+ * "/proc/self", except in tests.
  */
 bool ms_cgroup_has_cpu_limit(const char *proc_dir);
 

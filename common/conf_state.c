@@ -30,7 +30,7 @@ enum member_offset {
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
      MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
-/* These flags exist only in the encoding. */
+/* Member flags that appear in the encoded membership, but not in enum ms_conf_flag. */
 #define FLAG_HAS_NAME      64u
 #define FLAG_HAS_PLACEMENT 128u
 

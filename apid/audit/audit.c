@@ -122,7 +122,10 @@ void audit_pump(struct audit *audit)
         return;
     }
     audit->start += (size_t)sent;
-    /* Moving the unsent bytes only when they are fewer than the sent ones takes linear time. */
+    /*
+     * Move the unsent bytes to the front of the buffer, but only once at least half of the data has
+     * been sent. This keeps the total cost of copying linear.
+     */
     if (audit->end - audit->start <= audit->start) {
         memmove(audit->buffer, audit->buffer + audit->start, audit->end - audit->start);
         audit->end -= audit->start;

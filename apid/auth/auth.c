@@ -41,8 +41,8 @@ struct identity {
     enum ms_result_code code; /* MS_RESULT_OK if `user` is valid */
     uint32_t user;
     /*
-     * True if the credentials suggest that this member's copy of the auth state is out of date, and
-     * that authentication has since been enabled.
+     * True if the credentials suggest that this member's copy of the auth state is out of date.
+     * Authentication might then be enabled even if the copy says that it is disabled.
      */
     bool suggests_newer_state;
 };
@@ -130,7 +130,10 @@ static struct identity identify_password(const struct auth *auth, const struct m
                              .suggests_newer_state = user != NULL || !auth->has_caught_up};
 }
 
-/* `previous` is the user that was identified earlier for the same request or stream, or 0. */
+/*
+ * Identifies the user who sent a request. `previous` is the user that was identified earlier for
+ * the same request or stream, or 0. That user is reused if it still exists.
+ */
 static struct identity identify(struct auth *auth, struct http_exchange *exchange,
                                 uint32_t previous, struct credentials *credentials)
 {
@@ -179,8 +182,9 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
 /* ---- steps shared by all calls ---- */
 
 /*
- * Counts and audits a password attempt whose client is not told the result. A cached password is
- * accepted at once, so the wait alone can tell the client that its guess is wrong.
+ * Counts and audits a login that ends without a result, as a failed login. Such a login still lets
+ * a client test a password: a correct password that is cached is accepted at once, so having to
+ * wait suggests that the guess is wrong.
  */
 static void record_incomplete_login(struct auth_call *call)
 {
@@ -308,8 +312,9 @@ static bool try_password(struct auth_call *call, const struct ms_auth *state,
 }
 
 /*
- * Returns true if an outage keeps this member from checking credentials that another member might
- * accept. The client must then not be told that its credentials are wrong.
+ * Returns true if this member's auth state may be too old to recognize the credentials, and an
+ * outage prevents updating it. The client must then not be told that its credentials are wrong,
+ * because another member might accept them.
  */
 static bool is_state_too_old(const struct auth_call *call, const struct ms_auth *state,
                              const struct identity *identity)

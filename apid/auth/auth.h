@@ -45,8 +45,8 @@ struct auth_call {
     struct ms_instant deadline;
     struct http_exchange *exchange;
     /*
-     * Used to record a password attempt that ends without a result, and may be NULL. For
-     * auth_login(), it must already contain the claimed user name.
+     * The origin for the audit record that is written if a login ends without a result. May be
+     * NULL. For auth_login(), the origin must already contain the user name that the client claims.
      */
     struct audit_origin *origin;
     struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
@@ -55,7 +55,7 @@ struct auth_call {
      * then fails if the cluster has no quorum.
      */
     bool is_linearizable;
-    /* the user's ID (see *user in auth_admit_now()); also set if the user lacks a permission */
+    /* The user's ID, as for *user in auth_admit_now(). It is set even if permission is denied. */
     uint32_t user;
     bool is_recorded; /* set if this module has recorded the call as a failed login */
     /* The remaining fields are private. */

@@ -8,7 +8,10 @@
 #include "common/log.h"
 #include "common/work_thread.h"
 
-/* The sizes of the address groups that take turns on the thread, largest first. */
+/*
+ * The ways to group client addresses, largest group first. The groups take turns at having their
+ * passwords verified; see passwords.h.
+ */
 enum scope {
     SCOPE_NETWORK,
     SCOPE_SUBNET,
@@ -67,9 +70,11 @@ struct passwords {
     /* the login queues that are not in `active`, ordered by their forget_at time */
     struct ms_queue idle;
     struct ms_queue hash_jobs;
-    enum scope turn;        /* the scope that decides which login queue is served next */
-    uint64_t last_position; /* the highest position that an origin has been given */
-    uint64_t due_ns;        /* when passwords_pump() must next look at the active queues */
+    /* the grouping of addresses (network, subnet or address) that selects the next login queue */
+    enum scope turn;
+    /* the highest round-robin position that has been assigned to a struct origin */
+    uint64_t last_position;
+    uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
     struct secret_cache verified;
 };
 
@@ -132,8 +137,11 @@ static struct login_queue *find_queue(const struct passwords *passwords, uint64_
 }
 
 /*
- * Returns the ID of the attempt's queue, which might not exist yet. The shared queue of an address
- * has the ID of that address. Removing an old queue instead would let an attacker end a delay.
+ * Returns the ID of the queue for a login attempt. The queue might not exist yet.
+ *
+ * Once an address has PASSWORDS_ADDRESS_QUEUES_MAX queues, its further user names share one queue,
+ * whose ID is that of the address. No old queue is removed to make space, because an attacker could
+ * use that to end a login delay.
  */
 static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
 {
@@ -149,7 +157,10 @@ static uint64_t queue_id(const struct passwords *passwords, const struct passwor
                : own_id;
 }
 
-/* Counts one more queue in an origin, which is created if necessary. Returns NULL on failure. */
+/*
+ * Increments the queue count of the origin (a network, subnet or address) with this ID. Creates the
+ * origin if necessary. Returns NULL if memory is exhausted.
+ */
 static struct origin *join_origin(struct passwords *passwords, uint64_t id)
 {
     struct origin *origin = find_origin(passwords, id);
@@ -321,8 +332,9 @@ static struct password_job *first_job(const struct ms_queue *jobs)
 }
 
 /*
- * Sets job->user and job->hash, and returns the user's ID. Doing this when the job is queued would
- * make all waiting jobs fail if this member learns of a new user or password a moment later.
+ * Sets job->user and job->hash, and returns the user's ID. The lookup happens when the job's turn
+ * comes, not when the job is queued, so that it sees any user or password that this member has
+ * learned of in the meantime.
  */
 static uint32_t look_up_user(struct password_job *job, const struct ms_auth *state)
 {
@@ -337,7 +349,10 @@ static uint32_t look_up_user(struct password_job *job, const struct ms_auth *sta
     return job->user;
 }
 
-/* Completes the leading jobs whose passwords are cached. Makes an empty queue idle. */
+/*
+ * Completes the jobs at the front of the queue whose passwords are cached, unless the queue is
+ * delayed. If the queue is then empty, it is destroyed, or kept as idle if it has failed logins.
+ */
 static void advance(struct passwords *passwords, struct login_queue *queue,
                     const struct ms_auth *state, struct ms_instant now)
 {
@@ -360,8 +375,9 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
 }
 
 /*
- * Returns true if queue `a` goes before queue `b` in a turn of the given scope. Networks and
- * subnets are served round-robin. Among addresses, the one with the fewest failures goes first.
+ * Returns true if login queue `a` should be served before `b`. `turn` selects the rule. Networks
+ * and subnets are served round-robin. Among addresses, the one with the fewest failed logins goes
+ * first.
  */
 static bool precedes(const struct login_queue *a, const struct login_queue *b, enum scope turn)
 {
@@ -490,9 +506,9 @@ void passwords_cancel(struct passwords *passwords, struct password_job *job)
     } else if (queue != NULL && job == first_job(&queue->jobs) &&
                queue->ready_at.ns <= ms_clock_now().ns) {
         /*
-         * Count the canceled attempt as a failed login, so that canceling gives no free password
-         * guesses. A password that is in the cache of correct passwords is accepted at once, so the
-         * delay may already have told the client that its guess is not the cached password.
+         * Count the canceled attempt as a failed login. Otherwise a client could guess passwords
+         * without being slowed down: a correct password that is cached is accepted at once, so the
+         * client could cancel every attempt that has to wait.
          */
         count_failure(queue);
     }

@@ -10,9 +10,9 @@
  * an attacker with many neighboring addresses from taking every turn. The third chooses the address
  * with the fewest recent failures, which limits an attacker who keeps guessing from many networks.
  *
- * A correct password is cached. An attempt may use the cache only at the front of a queue that is
- * not delayed. Otherwise the cache would let an attacker test passwords without any delay. For the
- * same reason, an attempt that misses the cache always enters a queue, even at a limit.
+ * A correct password is cached. The cache must not let an attacker test passwords without any
+ * delay. An attempt may therefore use the cache only at the front of a queue that is not delayed.
+ * An attempt that misses the cache is always queued, even if there are already too many queues.
  */
 #ifndef METASTORE_APID_AUTH_PASSWORDS_H
 #define METASTORE_APID_AUTH_PASSWORDS_H
@@ -24,8 +24,9 @@
 #include "common/queue.h"
 
 /*
- * At this number of queues, a new queue replaces the one that has been empty for longest. If no
- * queue is empty, the limit is exceeded, and the number of pending requests bounds the queues.
+ * Soft limit on the number of login queues. At the limit, a new queue replaces the one that has
+ * been empty for longest. If no queue is empty, the new queue is added anyway. The number of queues
+ * is then bounded by the number of pending requests.
  */
 #define PASSWORDS_QUEUES_MAX 65536
 

@@ -47,7 +47,7 @@ bool console_matches_request(const struct request_input *input)
 {
     struct request_text target = input->target;
 
-    /* The first test spares other requests the search for the query string. */
+    /* Check the prefix first, so that most requests skip the search for '?'. */
     return request_text_starts_with(target, BARE_ROOT) &&
            request_is_console_path(request_text_split(&target, '?')) &&
            input->framing == FRAMING_VALID && !input->is_too_large &&

@@ -62,7 +62,8 @@ struct http_address http_client_address(const struct http_exchange *exchange);
 
 /*
  * Writes the client's complete socket address to dst, which must hold a struct sockaddr_in6. This
- * works even if the client has reset the connection. The family is AF_UNSPEC if it is not TCP.
+ * works even if the client has reset the connection. If the client does not use TCP, the address
+ * family is AF_UNSPEC.
  */
 void http_client_socket_address(const struct http_exchange *exchange, struct sockaddr *dst);
 

@@ -527,8 +527,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * While a request is being handled, http_connection_phase() cannot be used. It assumes that
-     * the socket is not read during a request, which is not true in apid.
+     * Do not use http_connection_phase() while a request is being handled. That function infers the
+     * phase from whether the socket is being read, and apid keeps reading during a request.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }

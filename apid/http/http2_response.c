@@ -109,15 +109,19 @@ static bool can_send_grpc_end(const struct http2_stream *stream, size_t capacity
 /*
  * Writes the last DATA frame of a successful gRPC call, and the call's trailers.
  *
- * libnghttp2 spends about a tenth of a short call's instructions on the trailers, although they are
- * constant. read_response_body() therefore tells libnghttp2 that the DATA frame ends the stream,
- * and this callback moves the END_STREAM flag to a HEADERS frame of its own. That frame affects
- * neither flow control nor the header compression table, so libnghttp2's state stays correct.
+ * The trailers are constant, but encoding them with libnghttp2 would take about a tenth of a short
+ * call's instructions. read_response_body() therefore tells libnghttp2 that the DATA frame ends the
+ * stream. This callback writes the DATA frame without the END_STREAM flag, and then writes the
+ * trailers as a HEADERS frame with that flag. That frame affects neither flow control nor the
+ * header compression table, so libnghttp2's state stays correct.
  */
 static int send_grpc_end(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                          size_t len_bytes, nghttp2_data_source *source, void *ctx)
 {
-    /* A literal header field without indexing (RFC 7541 6.2.2). Each string follows its length. */
+    /*
+     * The trailer "grpc-status: 0" as a literal header field without indexing (RFC 7541 6.2.2). The
+     * name and the value are each preceded by their length.
+     */
     static const char fields[] = "\0\013grpc-status\0010";
     const size_t fields_bytes = sizeof(fields) - 1;
     struct http2_connection *connection = ctx;

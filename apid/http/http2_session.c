@@ -63,8 +63,8 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
 {
     static const char reason[] = "too_many_pings";
     /*
-     * etcd applies its keepalive policy only to connections without TLS. Clients that ping while no
-     * call is open therefore work with etcd over TLS, and must keep working here.
+     * A ping while no call is open counts as needless only without TLS. etcd does not limit pings
+     * on TLS connections, so clients that send such pings over TLS must also work here.
      */
     const bool is_needless = connection->stream_count == 0 && connection->base->tls == NULL;
 
@@ -75,9 +75,9 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
         return;
     }
     /*
-     * Name the highest stream ID, because requests that follow the PING in the input may still run.
-     * A lower ID would invite the client to retry them. If memory is exhausted, the connection is
-     * closed without the frame.
+     * Send GOAWAY with the highest possible stream ID, because requests that arrived after the PING
+     * may still be executed. A lower ID would tell the client that it can safely retry them. If
+     * memory is exhausted, the connection is closed without a GOAWAY.
      */
     (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE, INT32_MAX,
                                 NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)reason,

@@ -33,8 +33,8 @@
 #define CONNECTIONS_PER_MS 64
 
 /*
- * Aborts a connection if one write takes longer than the send timeout. This replaces
- * TCP_USER_TIMEOUT on a Unix-domain socket.
+ * Aborts a connection if one write takes longer than the send timeout. Unix-domain sockets need
+ * this check, because they do not support TCP_USER_TIMEOUT.
  */
 static void check_write(struct http_connection *connection, struct ms_instant now)
 {

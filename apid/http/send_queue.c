@@ -5,7 +5,10 @@
 
 #include <h2o/memory.h>
 
-/* Size limits for the chunks that http_send_queue_pack() copies, and for those that it creates. */
+/*
+ * http_send_queue_pack() copies chunks of up to SMALL_CHUNK_BYTES into larger chunks of up to
+ * PACKED_CHUNK_BYTES.
+ */
 #define SMALL_CHUNK_BYTES  512
 #define PACKED_CHUNK_BYTES 8192
 

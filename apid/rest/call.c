@@ -199,7 +199,7 @@ bool call_reject_if_failed(const struct call *call, const struct store_result *r
     return true;
 }
 
-/* The part of a deferred request's state that follows the handler's own state. */
+/* State that call_attach() adds to a deferred request. It is stored after the handler's state. */
 struct deferral {
     struct store_trace trace;
     void (*on_gone)(void *memory);

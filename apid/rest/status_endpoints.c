@@ -56,7 +56,10 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     return state;
 }
 
-/* apid sets these gauges itself, so that they are correct even if raftd is down or suspended. */
+/*
+ * Updates the metrics for cluster health. apid computes them instead of raftd, so that they are
+ * correct even if raftd is down or suspended.
+ */
 static void sample_cluster_health(const struct rest *rest, struct ms_instant now)
 {
     struct ms_cluster_health health;

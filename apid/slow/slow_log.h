@@ -17,8 +17,10 @@ struct slow_log {
     uint64_t threshold_ns; /* UINT64_MAX if slow requests are not reported */
     struct ms_metrics *metrics;
     const struct auth *auth;
-    struct ms_instant refilled_at; /* when SLOW_LOG_BURST lines are allowed again */
-    uint64_t suppressed;           /* slow requests since the last line */
+    /* time at which the rate limit allows a full burst of lines again */
+    struct ms_instant refilled_at;
+    /* number of slow requests that were not logged since the last log line */
+    uint64_t suppressed;
 };
 
 /* A request that has ended. All pointers are borrowed. */

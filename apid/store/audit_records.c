@@ -123,8 +123,8 @@ static bool starts_at(const struct ms_key_range *range, struct ms_auth_bytes key
 }
 
 /*
- * Returns the first range in an operation tree that starts at `key`, or NULL. An empty key matches
- * any range. Operations take precedence over compares.
+ * Returns the first range in an operation tree that starts at `key`, or NULL. If `key` is empty,
+ * any range matches. A transaction's operations are searched before its compares.
  */
 static const struct ms_key_range *find_range(const struct ms_op *op, struct ms_auth_bytes key)
 {
@@ -196,7 +196,10 @@ static void record_branch(struct writes *writes, const struct ms_op_list *branch
     }
 }
 
-/* Records each write that was executed. If `executed` is NULL, records those of all branches. */
+/*
+ * Writes an audit record for each write in `op` that was executed. `executed` is the result of
+ * `op`. If it is NULL, the writes of both branches of each transaction are recorded.
+ */
 static void record_op(struct writes *writes, const struct ms_op *op,
                       const struct ms_op_result *executed)
 {
@@ -307,7 +310,10 @@ static void describe_grant(struct line *line, const struct ms_command *command,
     struct ms_lease_result lease = {.lease = command->lease.lease, .ttl_s = command->lease.ttl_s};
 
     if (is_success(result)) {
-        /* The front end reports a malformed result. The record then has the requested ID. */
+        /*
+         * If the result is malformed, record the lease ID that was requested. The API front end
+         * reports the error.
+         */
         (void)ms_lease_result_decode(result->body, result->body_bytes, &lease);
     }
     ms_audit_set_text(&line->record, MS_AUDIT_OPERATION, "LeaseGrant");
@@ -315,7 +321,10 @@ static void describe_grant(struct line *line, const struct ms_command *command,
     set_lease(line, lease.lease);
 }
 
-/* Returns true if a mirror only reads or reports its position, which it does all the time. */
+/*
+ * Returns true if a command from `metastorectl mirror` only reads or updates the mirror's position,
+ * and writes no keys or leases. A mirror sends such commands continually.
+ */
 static bool is_mirror_report(const struct ms_command *command)
 {
     const enum ms_mirror_action action =
@@ -406,7 +415,10 @@ void audit_records_member_change(const struct store_call *call, const struct sto
 
 void audit_records_backup(const struct store_call *call, const struct store_result *result)
 {
-    /* Record the first chunk, because the client has data from then on, even if it disconnects. */
+    /*
+     * Write the audit record at the first chunk rather than at the end of the download. The client
+     * has received data from then on, even if it disconnects.
+     */
     if (is_denial(result) ||
         (is_success(result) && ((const struct store_backup *)call)->offset == result->body_bytes)) {
         store_audit_request(call->origin, NULL, result);

@@ -131,7 +131,10 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
         len_bytes > chunk->size_bytes - chunk->offset) {
         return false;
     }
-    /* Authorize every chunk, because the snapshot can be newer than the request for it. */
+    /*
+     * Check the permission for every chunk, because the snapshot can contain data that was written
+     * after the user's permission was revoked.
+     */
     if (!store_authorize(store, backup->user, &(struct ms_auth_request){.need = MS_NEED_ROOT},
                          &denial)) {
         call_finish(&backup->call, &denial);

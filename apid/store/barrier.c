@@ -3,9 +3,12 @@
 #include <assert.h>
 #include <string.h>
 
-/* READ_INDEX requests overlap only if a response takes at least this long. */
+/*
+ * A READ_INDEX request is sent while another is outstanding only if responses take at least this
+ * long.
+ */
 #define OVERLAP_MIN_NS UINT64_C(5000000)
-/* This many overlapping requests are sent without a pause. */
+/* With this many READ_INDEX requests outstanding, further ones are spaced out in time. */
 #define OVERLAP_BURST 8
 
 static struct barrier_read *op_of(struct ms_queue_node *node)
@@ -199,9 +202,9 @@ static void serve_applied(struct barrier *barrier, raft_index applied)
  * Returns true if another READ_INDEX may be sent now.
  *
  * On a fast network, new reads wait for the outstanding request and then share the next one, which
- * saves CPU time. Between data centers, that wait would add up to a whole round trip. Requests
- * therefore overlap there. They are spaced out so that a burst of reads cannot use up all
- * BARRIER_REQUESTS_MAX requests.
+ * saves CPU time. On a slow network, that wait would add as much as one round trip to a read, so
+ * several requests may be outstanding. They are spaced out in time, so that a burst of reads does
+ * not reach BARRIER_REQUESTS_MAX at once.
  */
 static bool may_request_index(const struct barrier *barrier)
 {

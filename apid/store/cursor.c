@@ -11,10 +11,16 @@
 
 #include "apid/store/private.h"
 
-/* A page has at most one key for every KEY_SHARE_BYTES, because each key adds overhead. */
+/*
+ * Limits the number of keys in a page to about its size divided by this value. The limit is needed
+ * because each key adds overhead, however small the key is.
+ */
 #define KEY_SHARE_BYTES 128
 
-/* Limits on the keys that one page of a sorted range looks up. The request must fit in the ring. */
+/*
+ * Limits on the number and total size of the keys that are looked up for one page of a sorted
+ * range. The request must fit in the IPC ring buffer.
+ */
 #define LOOKUPS_MAX          512
 #define LOOKUP_KEY_BYTES_MAX ((size_t)32 << 10)
 
@@ -97,7 +103,10 @@ static void deliver(struct store_cursor *cursor, const struct store_result *resu
         cursor->keys_left -= page.count;
         page.is_last = cursor->keys_left == 0;
     } else {
-        /* The keys no longer match the outline, because this member's state has been repaired. */
+        /*
+         * The page does not have the number of keys that the initial read (the outline) counted.
+         * This happens if this member's data has been repaired since that read.
+         */
         fail(cursor, STORE_FAILED);
         return;
     }
@@ -114,7 +123,8 @@ static void on_page(void *ctx, const struct store_result *result)
         deliver(cursor, result);
     } else if (result->code == MS_RESULT_FUTURE_REVISION && cursor->request.serializable) {
         /*
-         * storaged is replaying the log after a restart. A linearizable read waits for the replay.
+         * The cursor's revision is not available yet, because storaged is replaying the log after a
+         * restart. Retry as a linearizable read, which waits for the replay.
          */
         start_read(cursor, false);
     } else {

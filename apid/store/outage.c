@@ -31,9 +31,9 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * The member has now applied the target: the commit index at the time when the timer
-         * started. A lagging member counts as recovered only if it reached the target within the
-         * time limit. Even a member that is always too slow would reach the target eventually.
+         * The member has now applied the commit index that was current when the lag timer started.
+         * A lagging member counts as recovered only if it did so within the time limit, because
+         * even a slow member gets there eventually.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {

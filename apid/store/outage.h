@@ -29,10 +29,13 @@ struct outage_detector {
     struct ms_instant target_since;
     bool is_lagging;
 
-    /* a commit index that was known at stale_target_at, while this member had a leader */
+    /* for measuring staleness: the cluster's commit index at the time stale_target_at */
     raft_index stale_target;
     struct ms_instant stale_target_at;
-    /* the member has applied every entry that it knew to be committed at this time */
+    /*
+     * time as of which this member's data is current: it has applied every entry that it knew to be
+     * committed then
+     */
     struct ms_instant current_at;
 };
 
@@ -50,9 +53,9 @@ enum ms_outage outage_detect(struct outage_detector *detector, const struct stor
                              struct ms_instant now);
 
 /*
- * Returns the age of the newest commit index that the member has applied. The age counts from when
- * the member observed that index while it had a leader. If there is no such index yet, the age
- * counts from the first outage_detect().
+ * Returns how far this member's data is behind, in milliseconds. The result is the time since the
+ * member observed the latest commit index that it has now applied. Only indexes observed while
+ * there was a leader count. If there is none yet, returns the time since the first outage_detect().
  */
 uint64_t outage_staleness_ms(const struct outage_detector *detector, struct ms_instant now);
 

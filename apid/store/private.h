@@ -77,7 +77,7 @@ struct store {
     struct worker_link storaged;
     struct ms_result_writer payload_copy; /* private copy of the result that is being decoded */
 
-    struct ms_instant now; /* time of the last event that can advance a waiting read */
+    struct ms_instant now; /* cached clock reading, used for the traces of waiting reads */
 
     struct ms_heap deadlines; /* all pending store calls, earliest deadline first */
     size_t calls_bytes;       /* memory held by pending store calls */
@@ -401,7 +401,10 @@ void remote_start(struct store *store, struct store_read_request *req);
 /* Sends unsent read requests to storaged until the IPC ring buffer is full. */
 void remote_send(struct store *store);
 
-/* Returns true if storaged has everything that it needs to run this read, which scans a range. */
+/*
+ * Returns true if the read might scan many keys and storaged can run it now. That is the case once
+ * the read has been sent to storaged and its read index has been applied.
+ */
 bool remote_is_scanning(const struct store *store, const struct store_read_request *req);
 
 /*

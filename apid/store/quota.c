@@ -53,7 +53,10 @@ static uint64_t cost(const struct store_proposal *proposal)
     return command->kind == MS_COMMAND_LEASE_GRANT ? LEASE_BYTES : 0;
 }
 
-/* apid does not know the keys of a lease, so only the permissions for the written keys count. */
+/*
+ * Permits the use of any lease, because apid does not know which keys a lease has. The quota check
+ * therefore considers only the permissions for the keys that are written.
+ */
 static int permit_lease(void *ctx, uint64_t lease)
 {
     (void)ctx;
@@ -76,8 +79,8 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
         return false;
     }
     /*
-     * A user who may not write must not be able to raise the alarm. Let the command pass, because
-     * storaged will deny it.
+     * Do not raise the NOSPACE alarm for a user who lacks permission for the write. Propose the
+     * command unchanged instead, and storaged will deny it.
      */
     if (store->auth.is_enabled &&
         !store_authorize(store, proposal->command.user, &request, &denial)) {
@@ -101,7 +104,10 @@ struct ms_command quota_alarm_command(const struct store *store, const struct ms
 
     return (struct ms_command){
         .kind = MS_COMMAND_ALARM,
-        /* Cluster version 1 has no users, and does not accept a command that names one. */
+        /*
+         * Raise the alarm as the system user, unless the replaced command had no user. Cluster
+         * version 1 rejects any command that names a user.
+         */
         .user = replaced->user == MS_USER_ANONYMOUS ? MS_USER_ANONYMOUS : MS_USER_SYSTEM,
         .alarm_action = MS_ALARM_ACTIVATE,
         .alarm = {.member = has_status ? status.self : 0, .kind = MS_ALARM_NO_SPACE}};

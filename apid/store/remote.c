@@ -175,7 +175,10 @@ void remote_detach(struct store *store, struct store_read_request *req)
 {
     struct store_trace *trace = req->call.trace;
 
-    /* Without storaged's response, it is only known whether the read is still waiting. */
+    /*
+     * storaged has not reported how the read spent its time. If the read has stopped waiting for
+     * log entries, count the time as execution.
+     */
     if (trace != NULL && trace->stage == STORE_STAGE_APPLY_WAIT && remote_is_scanning(store, req)) {
         trace->stage = STORE_STAGE_EXECUTION;
     }

@@ -428,7 +428,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
  */
 bool store_prepare_sleep(struct store *store);
 
-/* Returns the number of calls that have started, and of those that have not completed yet. */
+/* Returns the number of store calls started so far, and the number that are still pending. */
 struct ms_busy_poll_load store_load(const struct store *store);
 
 /* Handles a limited number of pending messages from both raftd and storaged. */
@@ -467,8 +467,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out);
 
 /*
- * Returns true if this member has caught up with the cluster at any time since apid started. It is
- * true at the latest when /readyz first succeeds.
+ * Returns true if this member has caught up with the cluster at any time since apid started. The
+ * result is always true once /readyz has succeeded.
  */
 bool store_has_caught_up(struct store *store);
 

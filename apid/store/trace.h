@@ -58,8 +58,8 @@ static inline void store_trace_enter(struct store_trace *trace, enum store_stage
 }
 
 /*
- * Enters the first stage of a store call. For a request's first call, the stage also covers the
- * short time since the request began. `trace` may be NULL.
+ * Enters the first stage of a store call. For a request's first store call, the short time since
+ * the request began is also counted toward `stage`. `trace` may be NULL.
  */
 static inline void store_trace_begin_call(struct store_trace *trace, enum store_stage stage)
 {

@@ -64,7 +64,10 @@ void view_release(struct view *view)
     }
 }
 
-/* Returns true if an open transaction shows the latest commit. Ends an idle one that does not. */
+/*
+ * Returns true if an earlier read left a transaction open that still shows the latest commit. If
+ * that transaction is out of date, ends it and returns false.
+ */
 static bool has_current_transaction(struct view *view)
 {
     if (view->has_idle_transaction && !ms_memdb_read_is_current(view->read)) {

@@ -60,9 +60,9 @@ int view_open(struct view *view, const char *directory, uint64_t epoch, struct m
 void view_close(struct view *view);
 
 /*
- * Ends the transaction that single-key lookups leave open. The lookups of one event loop iteration
- * share a transaction until storaged commits, because beginning one costs as much as a lookup. An
- * open transaction keeps storaged from reusing pages, so call this function in every iteration.
+ * Ends the transaction that single-key lookups leave open. Beginning a transaction costs as much as
+ * a lookup, so lookups share one until storaged commits a change. An open transaction keeps
+ * storaged from reusing pages, so call this function in every iteration.
  */
 void view_release(struct view *view);
 

@@ -113,8 +113,7 @@ void message_destroy(struct message *message)
     free(message);
 }
 
-/* Destroys a message that has been sent, and may keep its memory for the next event.
- */
+/* Destroys a message that has been sent. Its memory may be kept for reuse by a later message. */
 static void message_recycle(struct watch_hub *hub, struct message *message)
 {
     message_fini(message);

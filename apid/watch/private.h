@@ -225,8 +225,8 @@ struct watch_hub {
     struct ms_queue progress_requests;
     struct ms_queue waiting; /* Streams waiting for their on_ready callback. */
     /*
-     * Log index of the auth state (users and roles) against which all watches were last checked. If
-     * must_authorize is set, the watches need another check.
+     * Log index of the auth state (users and roles) at the last check of all watches' permissions.
+     * The check is repeated when that index changes or must_authorize is set.
      */
     raft_index auth_index;
     bool must_authorize;

@@ -42,8 +42,9 @@ struct watch_event {
     struct ms_event event;
     unsigned refs;
     /*
-     * The event in protobuf, without and with its previous value, or NULL. The etcd v3 front end
-     * sets these when several watches receive the event. They are freed with the event.
+     * Cached protobuf encodings of the event, each NULL until it is needed. Element 0 omits the
+     * previous value, and element 1 includes it. The etcd v3 front end sets them when several
+     * watches receive the event. They are freed with the event.
      */
     struct watch_encoding *encodings[2];
     uint8_t data[];

@@ -40,8 +40,8 @@ bool ms_password_hash_is_supported(struct ms_auth_bytes hash);
 
 /*
  * Returns MS_OK if the password matches the hash, MS_EPERM if it does not, or MS_ENOMEM. No
- * password matches an empty or unsupported hash. Verifying such a hash takes as long as
- * ms_password_hash() with bcrypt_cost, so that the time does not reveal which users exist.
+ * password matches an empty or unsupported hash. Such a check still takes as long as
+ * ms_password_hash() with bcrypt_cost, so that its duration does not reveal which users exist.
  */
 int ms_password_verify(const char *hash, struct ms_auth_bytes password, uint32_t bcrypt_cost);
 

@@ -29,7 +29,7 @@ void ms_auth_fini(struct ms_auth *auth)
 
 /* ---- lookups ---- */
 
-/* How many leading fields are compared when two rows of the auth state table are compared. */
+/* The number of fields, from the start of the sort key, by which two auth rows are compared. */
 enum depth {
     BY_ACTION,
     BY_NAME,

@@ -37,7 +37,10 @@ static void append_listen_urls(const struct ms_config *config, bool with_loopbac
         if (ms_listen_url_is_wildcard(&url) && has_peer_host) {
             ms_listen_url_with_host(&url, peer.host, text);
         }
-        /* The second parse rejects port 0, to which no client can connect. */
+        /*
+         * Parse the URL again as a peer URL, which rejects port 0. No client can connect to that
+         * port.
+         */
         if (ms_peer_url_parse(text, strlen(text), &url) == MS_OK &&
             (with_loopback || !ms_peer_url_is_loopback(&url))) {
             ms_listen_urls_append(dst, MS_CLIENT_URLS_BYTES, text);

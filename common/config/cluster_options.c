@@ -117,7 +117,10 @@ void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *
         memcpy(fresh->cluster_token, current->cluster_token, sizeof(fresh->cluster_token));
         memcpy(fresh->initial_cluster, current->initial_cluster, sizeof(fresh->initial_cluster));
     }
-    /* node_dir may be derived from --id and --data-dir, whose changes are reported separately. */
+    /*
+     * If --id or --data-dir has changed, keep the old node_dir, which may be derived from them. The
+     * reload then reports only the option that the user changed.
+     */
     if (current->id != fresh->id || strcmp(current->data_dir, fresh->data_dir) != 0) {
         memcpy(fresh->node_dir, current->node_dir, sizeof(fresh->node_dir));
     }

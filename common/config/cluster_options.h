@@ -1,9 +1,8 @@
 /*
- * The steps of ms_config_load() that concern the options for this node's place in the cluster.
+ * The steps of ms_config_load() that handle the options for this node's id and cluster membership.
  *
- * A node is either told its id (--id and --cluster), or finds it (--initial-cluster). A node finds
- * its id if it has neither --id nor --cluster, and has --initial-cluster, --advertise-peer-urls or
- * --node-dir.
+ * A node gets its id in one of two ways. Normally, --id and --cluster specify it. If neither is
+ * set, but --initial-cluster, --advertise-peer-urls or --node-dir is, the node finds its id itself.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
 #define METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H

@@ -67,7 +67,7 @@ bool ms_initial_cluster_same_address(const char *a, const char *b)
     return false;
 }
 
-/* Returns true if every URL in `urls` leads to an address of the list `others`. */
+/* Returns true if every URL in `urls` resolves to the same address as some URL in `others`. */
 static bool is_covered(const char *urls, const char *others)
 {
     struct ms_peer_url url;
@@ -186,7 +186,10 @@ static int check_own_entry(const struct ms_config *config, const struct entry *o
     if (advertised[0] == '\0') {
         return MS_OK;
     }
-    /* Automatic membership identifies a node by its URL, because addresses can change. */
+    /*
+     * With --auto-membership, require identical URLs, because that mode identifies a node by its
+     * URL and addresses can change. Otherwise the URLs need only resolve to the same addresses.
+     */
     if (config->auto_membership
             ? ms_peer_urls_normalize(advertised, normalized) != MS_OK ||
                   strcmp(normalized, own->peer_urls) != 0

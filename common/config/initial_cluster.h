@@ -18,11 +18,12 @@
 
 /*
  * Sets config->members to the members in --initial-cluster, and config->id to the id of the member
- * named --name. Without --initial-cluster, this node is the only member. With --join, the ids are
- * not those of the cluster, and members that have not started may have empty names.
+ * named --name. Without --initial-cluster, this node is the only member. With --join, the computed
+ * ids are not the cluster's real ids, and members that have not started may have empty names.
  *
- * With --auto-membership, the list may lack this node if --advertise-peer-urls is set. With
- * --resize-cluster, no member counts as this node. config->id is unchanged in both cases.
+ * With --resize-cluster, this node is not looked up in the list. With both --auto-membership and
+ * --advertise-peer-urls, this node may be missing from the list. If the node is not looked up or is
+ * missing, config->id is unchanged.
  *
  * Returns MS_EUSAGE if the list is malformed, lacks this node, or disagrees with
  * --advertise-peer-urls. May block to resolve host names.

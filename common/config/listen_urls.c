@@ -95,7 +95,7 @@ bool ms_listen_urls_have_unix_peer(const struct ms_config *config)
            strstr(config->initial_cluster, "=unixs:") != NULL;
 }
 
-/* One of the options, for check_list(). */
+/* An option that holds a list of listen URLs, as check_list() needs it for validation. */
 struct url_option {
     const char *name;
     const char *list;

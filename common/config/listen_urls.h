@@ -38,8 +38,8 @@ void ms_listen_urls_for_clients(const struct ms_config *config,
 bool ms_listen_urls_have_unix_peer(const struct ms_config *config);
 
 /*
- * Validates the three options. Returns MS_EUSAGE if one is invalid, or has a TLS URL for which the
- * node has no credentials.
+ * Validates --listen-client-urls, --listen-peer-urls and --listen-metrics. Returns MS_EUSAGE if an
+ * option is invalid, or has a TLS URL for which the node has no credentials.
  */
 int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err);
 

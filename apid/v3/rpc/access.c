@@ -174,7 +174,10 @@ void access_require_op(struct rpc *rpc, rpc_next *next)
     if (call != NULL) {
         call->done = on_op_decided;
         call->request = (struct ms_auth_request){.need = MS_NEED_OP, .op = &rpc->op};
-        /* A member that lags might not know that the permission has been revoked. */
+        /*
+         * Check against up-to-date permissions, because a lagging member might not know that a
+         * permission has been revoked.
+         */
         call->is_linearizable = store_requires_credentials(rpc->v3->store);
         auth_admit(rpc->v3->auth, call);
     }

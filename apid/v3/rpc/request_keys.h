@@ -9,8 +9,8 @@
 #include "common/v3/codec.h"
 
 /*
- * Returns the key range of a decoded request, which is empty if the method has none. For a Txn,
- * that is the range of its first operation or compare. The result points into the request.
+ * Returns the key range of a decoded request, or an empty range if the method names no keys. For a
+ * Txn, returns the range of the first operation or compare. The result points into the request.
  */
 struct ms_key_range request_keys_of(enum v3_call_id method, const void *request);
 

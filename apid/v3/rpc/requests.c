@@ -413,7 +413,10 @@ static void on_stalled(void *memory)
 
 void rpc_stream_response(struct rpc *rpc)
 {
-    /* Without on_stalled, the send timeout applies, as it does to any other unary response. */
+    /*
+     * Leave on_stalled unset. If the client stops reading, the send timeout then ends the call, as
+     * for any other unary response.
+     */
     static const struct http_stream_events events = {.on_sent = on_sent};
 
     store_trace_enter(&rpc->trace, STORE_STAGE_RESPONSE, ms_clock_now());

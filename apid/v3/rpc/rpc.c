@@ -105,7 +105,7 @@ static void report_slow(const struct rpc *rpc, enum v3_code code, uint64_t durat
         .trace = &rpc->trace,
     };
 
-    /* A request that could not be decoded may be incomplete. */
+    /* Do not log the keys of an invalid request, which may be only partly decoded. */
     if (rpc->request != NULL && code != V3_INVALID_ARGUMENT) {
         request.keys = request_keys_of(call->id, rpc->request);
     }
@@ -266,7 +266,10 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
         !rpc->has_client_deadline && rpc->scan_deadline.ns == 0;
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
     if (rpc->op.read.is_outline != 0 && rpc->read_request.has_no_scan_deadline) {
-        /* The read that found the result too large might have used up the request timeout. */
+        /*
+         * Give the outline read a new request timeout. It follows a read whose result was too
+         * large, and that read might have used up the original timeout.
+         */
         rpc->read_request.call.deadline = ms_clock_add_ms(ms_clock_now(), rpc->timeout_ms);
     } else if ((request->leases != NULL || rpc->op.read.is_outline != 0) &&
                rpc->scan_deadline.ns != 0) {

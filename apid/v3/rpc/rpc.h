@@ -72,7 +72,7 @@ struct rpc {
     struct v3_response_header header;
     /* Start of the request timeout. Store calls time out timeout_ms after this time. */
     struct ms_instant started;
-    /* When the call began. A unary call sets it when its request is decoded. */
+    /* Start time of the call. For a unary call, this is when its request is decoded. */
     struct ms_instant opened;
     struct store_trace trace; /* Used only by calls that are not long-lived. */
     uint64_t timeout_ms;

@@ -26,7 +26,10 @@ void v3_admin_cluster_status(struct rpc *rpc)
     rpc_respond(rpc, &response);
 }
 
-/* Returns the gRPC status code for a result. Only V3_UNAVAILABLE leaves the outcome unknown. */
+/*
+ * Returns the gRPC status code for an enum ms_member_code value. V3_UNAVAILABLE means that the
+ * outcome of the change is unknown. Every other code is a definite outcome.
+ */
 static enum v3_code code_of(uint32_t code)
 {
     switch ((enum ms_member_code)code) {

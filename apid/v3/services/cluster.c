@@ -113,7 +113,10 @@ static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
     case MS_MEMBER_OK:
         return V3_ERROR_NONE;
     case MS_MEMBER_INVALID:
-        /* etcd's clients may name any 64-bit ID. No member has an ID outside this range. */
+        /*
+         * Report an ID of 0 or above INT64_MAX as an unknown member. etcd's clients can send such
+         * an ID, but no member has one.
+         */
         return rpc->change.id == 0 || rpc->change.id > INT64_MAX ? V3_ERROR_NO_MEMBER
                                                                  : V3_ERROR_BAD_MEMBER_URLS;
     case MS_MEMBER_NOT_FOUND:
@@ -221,8 +224,8 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
     }
     if (request->is_learner && learners >= rpc->v3->max_learners) {
         /*
-         * The limit on the number of learners applies only to the etcd
-         * v3 API; metastore's other APIs can add more learners.
+         * The limit on the number of learners applies only to the etcd v3 API. metastore's other
+         * APIs can add more learners.
          */
         rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
         return;

@@ -1,7 +1,7 @@
 /*
  * The Migration service, with which `metastorectl import --from` and `metastorectl mirror` write
  * the keys and leases of another store. etcd has no such service. common/kv/import.h describes the
- * effects. Promote and Demote are separate calls so that the audit log names them.
+ * effects. Promote and Demote are separate methods so that the audit log shows each by its name.
  */
 #include "common/kv/import.h"
 
@@ -24,7 +24,11 @@ static enum v3_call_id call_of(uint32_t action)
     return action == MS_MIRROR_NONE ? V3_CALL_IMPORT : V3_CALL_MIRROR;
 }
 
-/* Times come from this member's clock, so that the lag does not depend on the mirror's clock. */
+/*
+ * Returns the Unix time in milliseconds to store with a mirror command. For a write, this is the
+ * current time minus the lag that the mirror reports, or 0 if the lag is unknown. Using this
+ * member's clock keeps the result independent of the mirror's clock.
+ */
 static uint64_t time_of(const struct v3_import_mirror *mirror)
 {
     const uint64_t now_ms = ms_clock_wall_ms();

@@ -1,11 +1,13 @@
 /*
- * Sends large responses.
+ * Sends large responses in pages, and handles errors that occur after the response has begun.
+ * Reading a page can fail, for example, because of a compaction.
  *
- * A page can fail after the response has begun, for example because of a compaction. gRPC libraries
- * report an incomplete message as "unexpected EOF", and discard the status that follows it. apid
- * therefore completes the message with padding, and sends the error as the status. The padding
- * consists of protobuf fields that clients ignore. A JSON response has no status at its end. It is
- * left incomplete, so that it cannot be parsed, and the error follows on a line of its own.
+ * For gRPC, apid completes the message with padding (protobuf fields that clients ignore), and then
+ * sends the error as the call's status. If the message were left incomplete, gRPC libraries would
+ * report "unexpected EOF" and discard that status.
+ *
+ * A JSON response has no status at its end. apid leaves the JSON incomplete, so that it cannot be
+ * parsed, and sends the error on a separate line.
  */
 #include "apid/v3/services/large_response.h"
 
@@ -17,19 +19,26 @@
 #include "common/kv/read_txn.h"
 
 /*
- * Upper bound on a result for which the response is built at once. A larger value would block the
- * event loop for too long. A smaller value would make more reads scan their range twice.
+ * Largest read result whose response is built in one piece instead of being sent in pages. A larger
+ * limit would block the event loop for too long. A smaller limit would page more reads, and a paged
+ * read scans its range twice.
  */
 #define RESULT_BYTES_MAX ((size_t)8 << 20)
 
 /* A result up to this size is never sent in pages, because paging would need more memory. */
 #define RESULT_BYTES_MIN ((size_t)4 << 10)
 
-/* A response is at most this many times larger than its result. Tiny keys are the worst case. */
+/*
+ * An encoded response is at most this many times larger than the store result that it is built
+ * from. Tiny keys are the worst case.
+ */
 #define PROTO_GROWTH 2
 #define JSON_GROWTH  5
 
-/* A padding field has a field number that RangeResponse does not use, and a 3-byte length. */
+/*
+ * An incomplete gRPC response is padded with protobuf fields that clients ignore. Each has a field
+ * number that RangeResponse does not use, and a 3-byte length.
+ */
 #define PADDING_TAG          (15 << 3 | 2)
 #define PADDING_HEADER_BYTES 4
 
@@ -41,7 +50,10 @@ struct large_response {
     bool is_in_gap;
     bool is_gap_empty;       /* True until the first page of the current gap has been sent. */
     uint64_t gap_left_bytes; /* For gRPC, the number of bytes that the current gap still needs. */
-    enum v3_error error;     /* If set, the remaining gaps are padded, and the call then fails. */
+    /*
+     * If set, the keys not yet sent are replaced with padding, and the call ends with this error.
+     */
+    enum v3_error error;
 };
 
 /* Queues a buffer from http_chunk_alloc(). */
@@ -144,7 +156,10 @@ static void on_error(struct rpc *rpc, enum v3_error error)
 
 /* ---- pages ---- */
 
-/* Sends a page in protobuf. Returns false if its size contradicts the outline. */
+/*
+ * Sends a page of keys in protobuf. Returns false if the page does not match the size that the
+ * outline (the initial read of the range) announced.
+ */
 static bool send_proto_page(struct rpc *rpc, const struct v3_range_response *page, bool is_last)
 {
     struct large_response *response = rpc->state;
@@ -279,7 +294,8 @@ bool large_response_begin(struct rpc *rpc, const struct store_result *result)
         rpc_stream_response(rpc);
         rpc_read_outline(rpc, on_outline);
     } else {
-        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE); /* A write cannot be executed again. */
+        /* Reject the call, because paging would execute the write a second time. */
+        rpc_reject(rpc, V3_ERROR_RESPONSE_TOO_LARGE);
     }
     return true;
 }

@@ -17,9 +17,10 @@
 void large_response_prepare(struct rpc *rpc);
 
 /*
- * Returns false if the caller should build the response from `result`. If the result is too large
- * or memory is short, takes over the call and returns true. A read is then executed again, and its
- * result is sent in pages.
+ * Decides whether the response must be sent in pages. Returns false if not, and the caller then
+ * builds the response from `result`. Returns true if the result is too large or memory is short.
+ * This function then takes over the call: a read is executed again and sent in pages, and a write
+ * is reported as failed.
  */
 bool large_response_begin(struct rpc *rpc, const struct store_result *result);
 

@@ -198,8 +198,9 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     rpc->on_call_end = on_call_end;
     if (request->lease == 0) {
         /*
-         * Check the permissions first, so that a denied call leaves no lease behind. The call's key
-         * is not known yet, so ask about an operation that reads and writes the whole wait queue.
+         * Check the permissions before granting a lease, so that a denied call leaves no lease
+         * behind. The call's key depends on the lease ID, so check for permission to read and write
+         * the whole wait queue. This operation is never executed.
          */
         rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .flags = MS_OP_PREV_KV, .range = keys};
         access_require_op(rpc, grant_lease);

@@ -5,7 +5,10 @@
 
 #include "apid/v3/services/operation.h"
 
-/* Maximum number of pages that are being read at once, and of turns per event loop iteration. */
+/*
+ * Maximum number of pages that are being read at once. This also limits the number of calls that
+ * get a turn to produce a page in one event loop iteration.
+ */
 #define READING_MAX 4
 
 /* Pages shrink to this size when many calls share the memory for unsent responses. */
@@ -43,7 +46,10 @@ static void on_sent(struct rpc *rpc)
 /* Returns the memory that each call may use for unsent pages. */
 static size_t share_bytes(const struct v3 *v3)
 {
-    /* Streams may use half of responses_max. Leave half of that share to watches. */
+    /*
+     * Paged calls share a quarter of responses_max. Streams may use half of responses_max in total,
+     * and the other quarter is left for watches.
+     */
     return v3->responses_max / 4 / v3->pagers.count;
 }
 
@@ -83,7 +89,7 @@ static void on_page(void *ctx, const struct store_result *result, struct store_p
                                                 : v3_error_of_result(result->code));
         return;
     }
-    /* The call's own arena would keep the memory of every page until the call ends. */
+    /* Use a temporary arena, because the call's arena would keep every page until the call ends. */
     v3_arena_init(&arena, MS_RESULT_BODY_MAX);
     response.kvs.items = v3_arena_alloc(&arena, page->count * sizeof(*response.kvs.items));
     if (response.kvs.items == NULL) {

@@ -12,8 +12,8 @@
 struct range_stream {
     struct pager pager;
     /*
-     * If true, the stream returns its whole range in key order. It then counts the keys as it sends
-     * them, and needs no scan in advance.
+     * True if the request has no limit and returns keys in key order. The stream then counts the
+     * keys as it sends them, so it need not scan the range in advance.
      */
     bool is_whole_range;
     bool more;
@@ -87,7 +87,10 @@ static void on_first_try(struct rpc *rpc, const struct store_result *result)
     if (result->op == NULL ||
         (result->op->kvs.count > 0 && !http_streams_have_space(rpc->v3->http, 0))) {
         if (is_whole_range(&rpc->op)) {
-            /* Only the revision of the outline is needed, so stop its scan at the first key. */
+            /*
+             * Stop the outline read at the first key. A stream of the whole range needs only the
+             * revision from that read.
+             */
             rpc->op.get.page_bytes = 1;
         }
         rpc_read_outline(rpc, on_outline);

@@ -26,9 +26,11 @@ struct builder {
     struct rpc *rpc;
     bool is_json;
     uint8_t *buffer;
-    size_t at;                 /* Offset in `buffer` of the text that has been written. */
-    uint64_t total_bytes;      /* Size of that text, including the keys in its gaps. */
-    struct skeleton_gap *gaps; /* The gaps of that text. This array also grows backward. */
+    size_t at; /* Offset in `buffer` at which the text written so far starts. */
+    /* Size of the text written so far, plus the keys that will fill its gaps. */
+    uint64_t total_bytes;
+    /* Where keys will be inserted into the text. Like the text, this array grows backward. */
+    struct skeleton_gap *gaps;
     size_t gap_count;
 };
 

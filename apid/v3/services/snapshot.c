@@ -1,12 +1,12 @@
 /*
  * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
  *
- * The file that the client saves is in etcd's own format. Backup/Download streams metastore's
- * format instead, which has all of the state and its own checksums.
+ * The Snapshot method sends etcd's file format. The Backup service's Download method sends
+ * metastore's own format, which contains the complete state and has its own checksums.
  *
- * The next chunk is read only after
- * the previous one has been sent, so apid holds only one chunk per client in memory. Any failure
- * ends the stream with an error, so a client cannot mistake a partial snapshot for a complete one.
+ * The next chunk is read only after the previous one has been sent, so apid holds only one chunk
+ * per client in memory. Any failure ends the stream with an error, so a client cannot mistake a
+ * partial snapshot for a complete one.
  */
 #include <openssl/evp.h>
 
@@ -117,7 +117,7 @@ static void send_next_native(struct rpc *rpc)
 static void begin_native(struct rpc *rpc, const struct store_result *result)
 {
     (void)result;
-    /* This field shares its memory with the read that came before. */
+    /* Initialize rpc->backup only now, because it shares a union with rpc->read_request. */
     rpc->backup = (struct store_backup){.format = MS_BACKUP_NATIVE};
     rpc->on_request_end = end_native;
     rpc->on_sent = send_next_native;
@@ -129,8 +129,9 @@ void v3_backup_download(struct rpc *rpc)
     const struct v3_backup_request *request = rpc->request;
 
     /*
-     * Even a local backup holds only applied entries. A later entry might revoke the permission of
-     * this client.
+     * A local backup starts at once, and holds only the entries that this member has applied. Any
+     * other backup first waits for all committed entries, one of which might revoke this client's
+     * permission.
      */
     if (request->local) {
         begin_native(rpc, NULL);

@@ -367,10 +367,10 @@ static void on_written(void *ctx, const struct store_result *result)
 
         ticket->position = position;
         /*
-         * Decide whether the key must be deleted if this call ends without the lock. Normally, the
-         * key must be deleted if this call wrote it. However, keep a key that existed before this
-         * write and is first in the queue. The client might hold the lock with that key through an
-         * earlier call. This exception does not apply if replaces_abandoned_write() returns true.
+         * If this call ends without the lock, it must delete the key that it wrote. The exception
+         * is a key that already existed and is first in the queue, because the client might hold
+         * the lock with that key through an earlier call. If the earlier call abandoned the key,
+         * however, this call must delete it.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));

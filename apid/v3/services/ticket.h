@@ -9,8 +9,9 @@
  * therefore the same key. Two rules keep a late deletion from releasing the retry's lock:
  *
  *   - A ticket deletes the key only if the key has not changed since the ticket wrote it.
- *   - A call rewrites the key before it takes the lock, so that older deletions fail. It skips the
- * write only if this process has already granted the lock to the current version of the key.
+ *   - A call rewrites the key before it takes the lock, so that older deletions fail. The call
+ *     skips this write only if this process has already granted the lock to the current version of
+ *     the key.
  *
  * The keys to delete are also recorded in the ticket table (ticket_table.h), so that the next apid
  * deletes them if this process dies. A key's record is removed before the lock is granted.

@@ -53,8 +53,8 @@ static struct v3_event convert_event(const struct watch_message *message, size_t
 
 /*
  * Returns the protobuf encoding of the `events` field for a message with one event. The encoding is
- * created for the first watch that receives the event. Returns NULL if no other watch would use the
- * encoding, or if memory is exhausted.
+ * cached in the event, so that all watches that receive the event share it. Returns NULL if only
+ * one watch receives the event, or if memory is exhausted.
  */
 static const struct watch_encoding *shared_encoding(const struct watch_message *message)
 {
