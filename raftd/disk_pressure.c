@@ -80,10 +80,9 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the disk space level (OK, low or full) that applies to the quorum. The level is full if
- * some voters have a full disk and the other connected voters cannot form a quorum. Otherwise it is
- * low if the same is true of the voters whose disk is low on space or full. This node must be the
- * leader.
+ * Returns the disk space level of the quorum. The level is full if the members with a full disk are
+ * needed for a quorum, and low if the members that are short of space are needed. This node must be
+ * the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -8,8 +8,8 @@
  *
  * A write stall is a period in which storaged pauses writes to free disk space. Reads, deletes and
  * lease renewals continue. raftd drops the other writes, and the apids or the leader resend them
- * later. Dropping them ensures that no log write is left waiting. A waiting write would make raftd
- * mistake the pause for an unresponsive disk.
+ * later. If those writes waited in the log queue instead, raftd would mistake the pause for an
+ * unresponsive disk.
  */
 #ifndef METASTORE_RAFTD_DISK_PRESSURE_H
 #define METASTORE_RAFTD_DISK_PRESSURE_H

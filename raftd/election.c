@@ -97,7 +97,10 @@ static uint64_t campaign_delay_ms(const struct election *election, const struct 
     if (has_higher && own == 0) {
         return config->election_timeout_ms + (ticks - 1) * config->heartbeat_interval_ms;
     }
-    /* The first attempt of a preferred voter fails if the others still see the leader as alive. */
+    /*
+     * Give voters with a higher priority time for a second attempt. Their first attempt fails if
+     * the other voters have not yet noticed that the leader is down.
+     */
     return (ticks + (has_higher ? PREFERRED_RETRY_TICKS : 0)) * config->heartbeat_interval_ms;
 }
 

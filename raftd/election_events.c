@@ -6,7 +6,9 @@
 #include "common/clock.h"
 #include "common/event.h"
 
-/* If this much time has passed when this member learns of an election, the event gives the delay.
+/*
+ * If this member learns of an election at least this long after it happened, the event text says
+ * how long ago the election was.
  */
 #define LATE_MS 2000
 
@@ -15,7 +17,10 @@ static bool was_leader(const struct election_events *events)
     return events->leader == events->config->id;
 }
 
-/* Returns true if the last known leader's announcement explains the end of its leadership. */
+/*
+ * Returns true if the last known leader announced why it was giving up leadership, and that
+ * announcement is not obsolete.
+ */
 static bool has_announcement(const struct election_events *events)
 {
     /* An announcement is obsolete if its sender was still leader an election timeout later. */
@@ -26,7 +31,10 @@ static bool has_announcement(const struct election_events *events)
 
 /* ---- reports to the other members ---- */
 
-/* Sends a report, if there is one. A lost report only makes the peer's event less specific. */
+/*
+ * If this member is or was the last known leader, tells `peer` why it was elected or why it is
+ * giving up leadership. If the message is lost, the peer only records a less specific cause.
+ */
 static void report_to(const struct election_events *events, node_id peer, struct ms_instant now)
 {
     struct leader_change change = {
@@ -102,7 +110,10 @@ void election_events_on_peer_lost(struct election_events *events, node_id peer,
     }
 }
 
-/* Explains the loss of the last known leader, without the new leader's report. */
+/*
+ * Returns the cause for which the last known leader lost leadership. Uses that leader's
+ * announcement and this member's own observations, but not the new leader's report.
+ */
 static struct leader_change explain_loss(const struct election_events *events)
 {
     const struct ms_config *config = events->config;
@@ -192,7 +203,8 @@ static void record_election(struct election_events *events, struct ms_instant no
             (void)snprintf(when, sizeof(when), ", about %" PRIu64 " s ago", age_ms / 1000);
         }
     } else if (events->leader == 0 && !events->is_new_cluster) {
-        change.cause = LEADER_CAUSE_UNKNOWN; /* The election may have preceded this start. */
+        /* The election may have happened before this raftd process started. */
+        change.cause = LEADER_CAUSE_UNKNOWN;
     }
     events->cause = change.cause;
     event = event_of(&change, basic->lead, basic->term);
@@ -258,13 +270,16 @@ static void lose_leader(struct election_events *events, struct ms_instant now)
     if (!was_leader(events)) {
         return;
     }
-    /* Only a leader that steps down by itself loses leadership within its own term. */
+    /* If the term has not changed, this member stepped down by itself. Tell the peers why. */
     if (basic->term == events->term) {
         announce(events,
                  cause_of(reason, basic->is_voter ? LEADER_CAUSE_NO_QUORUM : LEADER_CAUSE_REMOVAL),
                  now);
     }
-    /* A member that is about to exit will not learn of its successor. */
+    /*
+     * Record the end of this member's leadership now, without waiting for the next leader. The
+     * member may be about to exit, and would then never learn who the next leader is.
+     */
     if (basic->lead == 0 && (basic->term == events->term || !basic->is_voter ||
                              reason == LEADER_TRANSFER_SHUTTING_DOWN)) {
         const struct leader_change change = explain_loss(events);
@@ -281,7 +296,10 @@ static void follow_leader(struct election_events *events, struct ms_instant now)
 {
     const struct raft_basic_status *basic = events->basic;
 
-    /* A leader of the term in which this member started was elected before that start. */
+    /*
+     * Record an election only if the term has changed. A leader of the term that was current at
+     * startup was elected before this process started.
+     */
     if (basic->term != events->term) {
         record_election(events, now);
     } else if (events->is_loss_recorded) {
@@ -317,7 +335,10 @@ void election_events_update(struct election_events *events, struct ms_instant no
     } else if (events->lost_at.ns != 0 && events->leader != 0 && !events->is_loss_recorded &&
                ms_clock_elapsed_ms(events->lost_at, now) >=
                    events->config->election_timeout_ms / 2) {
-        /* Every election has a short time without a leader, which needs no event of its own. */
+        /*
+         * Record the loss of the leader only after half an election timeout. Every election
+         * involves a short time without a leader, which is not worth an event.
+         */
         record_loss(events);
     }
 }

@@ -2,8 +2,8 @@
  * Records leader changes and their causes in the event history (common/event.h).
  *
  * This module only observes. It combines what this member saw of the previous leader with what the
- * previous and the new leader report (leader_change.h). A member of an older release reports
- * nothing, and the cause then comes from this member's observations alone.
+ * previous and the new leader report (leader_change.h). A leader that runs an older release sends
+ * no report. The cause then comes from this member's observations alone.
  */
 #ifndef METASTORE_RAFTD_ELECTION_EVENTS_H
 #define METASTORE_RAFTD_ELECTION_EVENTS_H
@@ -25,14 +25,20 @@ struct election_events {
     bool is_new_cluster;
     enum leader_cause cause; /* why that leader was elected */
 
-    /* What this member observed of that leader. */
+    /* When this member last heard from the last known leader. */
     struct ms_instant heard_at;
-    bool has_heard;             /* A message has arrived, and the next update sets heard_at. */
-    enum leader_cause observed; /* what happened after heard_at, or LEADER_CAUSE_UNKNOWN */
+    /* True if a message from the leader has arrived but heard_at is not updated yet. */
+    bool has_heard;
+    /*
+     * Sign of a leader change seen since heard_at, such as a lost connection, or
+     * LEADER_CAUSE_UNKNOWN.
+     */
+    enum leader_cause observed;
     /* The leader's own reason for giving up leadership, or LEADER_CAUSE_UNKNOWN. */
     enum leader_cause announced;
     struct ms_instant announced_at;
-    node_id transferee; /* the target of this member's transfer that was last announced */
+    /* Target of the last leadership transfer that this member announced to its peers. */
+    node_id transferee;
 
     struct ms_instant lost_at; /* when this member stopped following the leader, or 0 */
     uint64_t silent_ms;        /* how long the leader had been silent at lost_at */
@@ -46,14 +52,16 @@ struct election_events {
 
 /*
  * Starts observing. Call it once the Raft core exists and `basic` is current. `before` is the
- * status that the previous raftd process published, and is zeroed after a start of the whole node.
+ * status that the previous raftd process published. It is all zeros if the whole node has just
+ * started.
  */
 void election_events_start(struct election_events *events, const struct ms_raft_status *before,
                            bool is_new_cluster, struct ms_instant now);
 
 /*
- * Records what has changed in the core's status. Call it on every tick, and before the messages of
- * each Ready are sent, so that peers learn a cause before they see its effect.
+ * Records leader changes that the Raft core's status shows. Call this function on every tick, and
+ * before sending the messages of each Ready. Peers then learn the cause of a leader change before
+ * they see the change itself.
  */
 void election_events_update(struct election_events *events, struct ms_instant now);
 

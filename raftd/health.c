@@ -239,7 +239,7 @@ raft_index health_cluster_commit(const struct health *health)
     return MAX(health->leader_commit, health->basic->commit);
 }
 
-/* If the peer is not in last_contact yet, it replaces the element with the oldest contact time. */
+/* A peer that is not in last_contact yet takes the slot with the oldest contact time. */
 void health_record_contact(struct health *health, node_id peer, struct ms_instant now)
 {
     struct peer_contact *slot = &health->last_contact[0];

@@ -75,7 +75,10 @@ void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_
  */
 bool health_excuse_silence(struct health *health);
 
-/* Records that entries are still on their way to a voter, so a late commit is not a stall. */
+/*
+ * Restarts the timer that detects a stalled quorum. Call this function while entries are still
+ * being transmitted to a voter, because a slow network is not a stall.
+ */
 void health_excuse_commit_delay(struct health *health);
 
 /* Records that a new leader has become known. */

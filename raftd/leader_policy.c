@@ -35,7 +35,10 @@ static uint64_t stable_ticks(const struct leader_policy *policy)
     return (uint64_t)LEADER_POLICY_STABLE_TIMEOUTS * policy->election_ticks;
 }
 
-/* Returns the stability period after repeated failures, or 0. A single restart is not penalized. */
+/*
+ * Returns for how many ticks a voter that has failed repeatedly must stay healthy before it gets
+ * leadership again. Returns 0 for at most one failure, so a single restart is not penalized.
+ */
 static uint64_t penalty_ticks(const struct leader_policy *policy,
                               const struct leader_policy_record *record)
 {
@@ -64,7 +67,10 @@ static void update_voters(struct leader_policy *policy, const struct leader_poli
     memcpy(policy->records, records, policy->count * sizeof(records[0]));
 }
 
-/* Returns `id`, or 0 if that member is no longer a voter. */
+/*
+ * Counts a leadership failure for voter `id`. Returns `id`, or 0 if that member is no longer a
+ * voter.
+ */
 static node_id count_failure(struct leader_policy *policy, node_id id)
 {
     const size_t at = position_of(policy, id);
@@ -118,8 +124,9 @@ node_id leader_policy_tick(struct leader_policy *policy, const struct leader_pol
     }
     /*
      * Under constant load, a distant voter never has the newest entry. A voter therefore counts as
-     * caught up if it is at most about half an election timeout behind. That is close enough,
-     * because a transfer pauses the writes and may take a whole timeout.
+     * caught up if it is at most about half an election timeout behind. The voter can receive the
+     * remaining entries during the leadership transfer, which pauses writes for up to a whole
+     * timeout.
      */
     if (policy->lead_ticks++ % MAX(policy->election_ticks / 3, 1) == 0) {
         policy->older_commit = policy->newer_commit;
@@ -146,13 +153,19 @@ static bool has_healthy_voter_above(const struct leader_policy *policy, uint32_t
     return false;
 }
 
-/* Returns true if a leader with the priority `own` has waited long enough for this voter. */
+/*
+ * Returns true if the voter in `record` has been healthy long enough to take over leadership. `own`
+ * is the priority of the current leader.
+ */
 static bool is_stable(const struct leader_policy *policy, const struct leader_policy_record *record,
                       uint32_t own)
 {
     uint64_t ticks = own > 0 ? stable_ticks(policy) : 0;
 
-    /* Give a voter with an even higher priority time to qualify, so leadership moves only once. */
+    /*
+     * Wait twice as long if a healthy voter has an even higher priority. That voter may qualify in
+     * the meantime, and leadership then moves only once.
+     */
     if (has_healthy_voter_above(policy, record->voter.priority)) {
         ticks *= 2;
     }
@@ -237,20 +250,27 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
         const struct leader_policy_voter *other = &policy->records[i].voter;
 
         if (self->voter.priority == 0 && other->priority > 0) {
-            /* Wait until the other voters have campaigned, which takes at most two timeouts. */
+            /*
+             * A voter with priority 0 campaigns last. It waits for the other voters, which campaign
+             * within two election timeouts.
+             */
             window.delay_ticks = ticks + ticks / 2;
             return window;
         }
-        /* The leader whose failure causes the election does not compete. */
+        /*
+         * Leave the current leader out of the comparison, because an election means that it has
+         * failed.
+         */
         if (other->id != policy->leader && other->priority > 0) {
             has_higher |= other->priority > self->voter.priority;
             has_lower |= other->priority < self->voter.priority;
         }
     }
     /*
-     * Preferred voters use the first half of the usual range of timeouts, and the others use the
-     * second half. A failover therefore takes no longer than without priorities. After a split
-     * vote, a candidate needs the whole range to avoid another split vote.
+     * Followers with the highest priority draw their election timeout from the first half of the
+     * usual range, and the other followers from the second half. A failover therefore takes no
+     * longer than without priorities. A candidate keeps the whole range, which it needs to avoid
+     * repeating a split vote.
      */
     if (basic->state != RAFT_STATE_FOLLOWER || ticks < DIVISIBLE_TICKS_MIN) {
         return window;
@@ -258,7 +278,10 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
     if (has_higher) {
         window = (struct raft_campaign_window){.delay_ticks = ticks / 2, .spread_ticks = ticks / 2};
     } else if (has_lower) {
-        /* The other voters ignore a campaign until their own election timeout has passed. */
+        /*
+         * Wait one extra tick, because the other voters ignore a campaign until their own election
+         * timeout has passed.
+         */
         window = (struct raft_campaign_window){.delay_ticks = 1, .spread_ticks = ticks / 2 - 1};
     }
     return window;

@@ -33,7 +33,10 @@ struct leader_policy_inputs {
     const struct raft_status *status;
     const struct leader_policy_voter *voters;
     size_t voter_count;
-    /* True if the current leader took over at an operator's request, which is not a failure. */
+    /*
+     * True if an operator requested the last leader change. Such a change does not count as a
+     * failure of the previous leader.
+     */
     bool is_leader_by_request;
 };
 
@@ -49,7 +52,10 @@ struct leader_policy {
     raft_term term;      /* The term of that leader. */
     uint64_t lead_ticks; /* Ticks for which that leader has been known. */
     node_id target;      /* The target of this member's unfinished transfer, or 0. */
-    /* Two earlier commit indexes. A voter that has stored the older one counts as caught up. */
+    /*
+     * The commit index at the last two samples. A voter counts as caught up if it has stored the
+     * log up to older_commit.
+     */
     raft_index older_commit;
     raft_index newer_commit;
     size_t count;
@@ -73,8 +79,8 @@ void leader_policy_transfer_started(struct leader_policy *policy, node_id target
 
 /*
  * Ranks a voter as the successor of a leader that must give up leadership. A higher rank is better.
- * Voters that are healthy and caught up come first, in order of priority. A voter in backoff ranks
- * just above priority 0.
+ * Voters that are healthy and caught up come first, in order of priority. A voter that is in
+ * backoff after repeated failures ranks just above the voters with priority 0.
  */
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);

@@ -5,10 +5,10 @@
  * out of disk space, or has had a stalled disk for an election timeout. A leader with a stalled
  * disk would not be replaced otherwise, because it still sends heartbeats.
  *
- * The leader asks the best voter to campaign immediately: the one with the highest rank
- * (leader_policy_rank()), and then with the longest log. The request might be lost, or the voter
- * might first have to apply a membership change. The leader therefore repeats the request, and then
- * tries other voters.
+ * The leader asks the best voter to campaign immediately. The best voter is the one with the
+ * highest leader_policy_rank(), and the longest log breaks a tie. The request might be lost, or the
+ * voter might first have to apply a membership change. The leader therefore repeats the request,
+ * and then tries other voters.
  *
  * If the transfer has not finished after half an election timeout, the leader steps down. The
  * exception is a leader with a full disk, which remains leader so that it can serve reads.

@@ -54,7 +54,10 @@ int lookup_adopt(struct ms_config *config, const struct ms_conf_state *conf, raf
     return MS_OK;
 }
 
-/* A peer may not have applied this node's addition yet, so only success ends the lookup early. */
+/*
+ * Looks for this node in the membership that a peer has sent. The lookup continues if the node is
+ * not found, because that peer may not have applied this node's addition yet.
+ */
 static void on_members(void *ctx, const struct ms_conf_state *conf, raft_index index)
 {
     struct lookup *lookup = ctx;

@@ -5,7 +5,7 @@
 #include "common/log.h"
 #include "raftd/allocator.h"
 
-/* The transport has already logged the reason, and tries again. */
+/* Does nothing, because the transport has already logged the rejection and will dial again. */
 static void on_rejected(void *ctx, const struct peers_hello *theirs, enum peers_rejection reason,
                         const char *text)
 {
@@ -15,7 +15,7 @@ static void on_rejected(void *ctx, const struct peers_hello *theirs, enum peers_
     (void)text;
 }
 
-/* The transport has already logged the failure, and tries again. */
+/* Does nothing, because the transport has already logged the failure and will dial again. */
 static void on_node_down(void *ctx, node_id peer)
 {
     (void)ctx;
@@ -71,7 +71,10 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
     (void)uv_timer_init(&transport->loop, &transport->timer); /* uv_timer_init() cannot fail. */
     transport->timer.data = events->ctx;
     rc = peers_create(&options, &transport->peers, err);
-    /* raftd warns later if the certificate does not match this node's URL. */
+    /*
+     * Pass an empty URL, so that the certificate is not compared with this node's URL here. raftd
+     * makes that check when it starts.
+     */
     if (rc == MS_OK && options.uses_tls) {
         rc = peers_set_credentials(transport->peers, bundle_fd, "", err);
     }

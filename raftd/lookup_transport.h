@@ -14,7 +14,7 @@
 
 struct lookup_transport {
     uv_loop_t loop;
-    uv_timer_t timer; /* For the owner's use. Its `data` is the `ctx` of the events. */
+    uv_timer_t timer; /* A timer that the caller may use. timer.data is set to peers_events.ctx. */
     struct peers *peers;
     struct peers_events events;
     /* The nodes to ask, starting with config->members. The transport skips this node's entry. */
@@ -24,8 +24,9 @@ struct lookup_transport {
 
 /*
  * Prepares to dial the other nodes in config->members. The caller runs the loop. `events` is
- * copied, and needs neither `rejected` nor `node_down`. bundle_fd is borrowed, and holds the peer
- * credentials if peers use TLS. After a failure, there is nothing to release.
+ * copied. Its `rejected` and `node_down` callbacks are not used and may be NULL. bundle_fd is
+ * borrowed, and holds the peer credentials if peers use TLS. After a failure, there is nothing to
+ * release.
  */
 int lookup_transport_init(struct lookup_transport *transport, const struct ms_config *config,
                           const struct peers_events *events, int bundle_fd, struct ms_err *err);

@@ -7,8 +7,9 @@
 #include "raftd/member/report_codec.h"
 
 /*
- * Lower limits of silence_ms. An idle connection carries a ping at least every five heartbeats, so
- * a connection counts as silent only after it has missed three pings.
+ * Lower limits of silence_ms, the time without activity after which a connection counts as silent.
+ * An idle connection carries a ping at least every five heartbeats, so the limit of 15 heartbeats
+ * allows for three missed pings.
  */
 #define SILENCE_ELECTION_TIMEOUTS 2u
 #define SILENCE_HEARTBEATS        15u
@@ -87,8 +88,9 @@ static bool is_recent(const struct member_reports *reports, struct ms_instant at
 }
 
 /*
- * Starts the observation again after this process was suspended. The silence in the meantime says
- * nothing about the peers, and neither does the old data that is waiting in the sockets.
+ * Resets what is known about the peers after this process was suspended. The time spent suspended
+ * must not count as silence of the peers. Data that waited in the sockets is ignored, because it
+ * does not prove that a peer is still alive.
  */
 static void resume(struct member_reports *reports, struct ms_instant now)
 {
@@ -202,7 +204,10 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
     if (member == NULL || now.ns < reports->ignore_until.ns) {
         return MS_OK;
     }
-    /* Other changes can wait for the next tick. */
+    /*
+     * Publish at once only a first report, or a change in the peer's problems or role. Other
+     * changes are published on the next tick.
+     */
     reports->has_changed |= !has_report(reports, member, now) ||
                             report.problems != member->report.problems ||
                             report.is_leader != member->report.is_leader;
@@ -253,7 +258,10 @@ static enum ms_reachability reachability_of(const struct member_reports *reports
     if (!member->is_down && is_recent(reports, member->since, now)) {
         return MS_REACHABILITY_UNKNOWN;
     }
-    /* If a member fails, both directions fall silent within one ping interval. */
+    /*
+     * Report a one-way failure only if one direction fell silent well before the other. If the
+     * member itself fails, both directions fall silent within one ping interval.
+     */
     return (receives || sends) && apart_ms > reports->silence_ms / 2 ? MS_REACHABLE_ONE_WAY
                                                                      : MS_UNREACHABLE;
 }

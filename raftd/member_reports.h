@@ -6,8 +6,9 @@
  * member, at an interval and whenever its problems change. No leader is involved, and a report is
  * never forwarded. A report that is not renewed expires.
  *
- * Reachability comes from the activity on the connections to a member, and not from its
- * reports. It is therefore also known for a release that sends no reports.
+ * Reachability comes from the activity on the connections to a member, and not from its reports.
+ * Reachability is therefore known even for a member that runs an older release and sends no
+ * reports.
  */
 #ifndef METASTORE_RAFTD_MEMBER_REPORTS_H
 #define METASTORE_RAFTD_MEMBER_REPORTS_H
@@ -33,7 +34,11 @@ struct member_reports {
     const struct peers_network *network;
     uint64_t silence_ms; /* After this time, a connection counts as silent and a report expires. */
     struct ms_instant ticked_at;
-    struct ms_instant ignore_until; /* Input before this time may have waited in a socket buffer. */
+    /*
+     * Input is ignored until this time after the process was suspended, because it may have waited
+     * in a socket buffer.
+     */
+    struct ms_instant ignore_until;
     struct ms_instant send_at;
     bool has_changed; /* True if member_reports_publish() has something new to write. */
     struct ms_member_report own;

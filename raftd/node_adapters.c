@@ -229,7 +229,10 @@ static bool has_caught_up(void *ctx, node_id peer, raft_index index)
 
     raft_status(node->raft, &status);
     progress = membership_progress(&status, peer);
-    /* Many entries can accumulate while a large snapshot is written, sent and installed. */
+    /*
+     * The peer must also have been sent all committed entries. Many of them can accumulate while a
+     * large snapshot is written, sent and installed.
+     */
     return progress == NULL || (progress->state == RAFT_PROGRESS_REPLICATE &&
                                 progress->match >= index && progress->next > status.basic.commit);
 }

@@ -1,6 +1,6 @@
 /*
- * Adapts Raft to the network: limits the entries in flight to each member, and treats a member as
- * alive while a long transfer from it makes progress.
+ * Adapts Raft to slow networks. Limits the log entries in flight to each member, and treats a
+ * member as alive while a large message from it is still arriving.
  */
 #include "raftd/node_private.h"
 
@@ -12,11 +12,11 @@ void raftd_node_limit_in_flight(struct raftd_node *node, node_id peer)
 }
 
 /*
- * Handles bytes from a peer that are not a complete Raft message yet. Heartbeats have their own
- * connection, but a congested link can still delay or drop them.
+ * Treats the peer as alive because part of a large message has arrived from it. Its heartbeats may
+ * be delayed or dropped on a congested link, even though they have their own connection.
  *
- * A follower counts the bytes only while the sender reports that it is the leader. Otherwise a
- * transfer that outlasts its sender's leadership would delay the next election.
+ * A follower does this only for its leader, and only while the leader's health report says that it
+ * still leads. Otherwise data that a former leader is still sending would delay the next election.
  */
 static void record_contact(struct raftd_node *node, node_id peer)
 {
@@ -30,10 +30,12 @@ static void record_contact(struct raftd_node *node, node_id peer)
 }
 
 /*
- * Tells the apids whether forwarded proposals may just be waiting for bandwidth. Resending them
- * would then add to the backlog. The link counts as saturated once a backlog is seen on two ticks
- * in a row. It stays saturated for an election timeout, which covers the round trip through the
- * leader.
+ * Tells the apids whether the link to the leader is saturated. If it is, forwarded proposals may
+ * just be waiting for bandwidth, and resending them would add to the backlog.
+ *
+ * The link counts as saturated once it has a backlog on two ticks in a row. It then counts as
+ * saturated for an election timeout, which is long enough for a proposal to reach the leader and
+ * come back.
  */
 static void publish_saturation(struct raftd_node *node, bool has_backlog)
 {

@@ -73,7 +73,8 @@ void raftd_node_report_health(struct raftd_node *node, const struct status_write
                                    .is_unelectable = node->sampled_is_unelectable};
 
     if (node->sampled_size_bytes == 0) {
-        sample_gauges(node); /* The first reports are sent before the first tick. */
+        /* Read the gauges now, because the first reports are sent before a tick has read them. */
+        sample_gauges(node);
     }
     own.size_bytes = node->sampled_size_bytes;
     own.problems = own_problems(node, inputs);

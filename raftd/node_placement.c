@@ -25,7 +25,10 @@ static bool can_lead(const struct raftd_node *node, node_id id)
         leader_transfer_has_diverged(&node->transfer, id)) {
         return false;
     }
-    /* A leader notices a silent follower before that follower's report expires. */
+    /*
+     * On the leader, also require a recent message from the voter. This check detects a failed
+     * follower before its health report expires.
+     */
     return id == node->config.id || node->basic.state != RAFT_STATE_LEADER ||
            health_peer_is_active(&node->health, id, node->now);
 }

@@ -83,8 +83,8 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
 }
 
 /*
- * Records the time at which the current term's leader became known, and counts the leader change. A
- * term has only one leader, so neither changes again in that term, even across a raftd restart.
+ * Records the time at which the current term's leader became known, and counts the leader change.
+ * Both happen only once per term, even if raftd restarts.
  */
 static void update_leader_since(struct ms_metrics *metrics, const struct raft_basic_status *basic)
 {

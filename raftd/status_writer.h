@@ -51,8 +51,8 @@ struct status_writer_inputs {
 };
 
 /*
- * Initializes the writer, and marks the members' health that a previous raftd published as out of
- * date. page and metrics are borrowed.
+ * Initializes the writer. If a previous raftd process left member health on the status page, marks
+ * that information as out of date. page and metrics are borrowed.
  */
 void status_writer_init(struct status_writer *status_writer, struct ms_status_page *page,
                         struct ms_metrics *metrics);
@@ -69,7 +69,10 @@ void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id
                                  const char urls[static MS_CLIENT_URLS_BYTES],
                                  const char name[static MS_MEMBER_NAME_BYTES]);
 
-/* Returns the status, in which the caller may change the members and health_expires_ns. */
+/*
+ * Returns the status for editing. The caller may change only the members and health_expires_ns. The
+ * next status_writer_update() publishes the changes.
+ */
 struct ms_raft_status *status_writer_edit_members(struct status_writer *status_writer);
 
 /* Writes the status page and the metrics if any value changed since the last call. */

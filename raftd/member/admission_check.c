@@ -160,7 +160,10 @@ enum peers_rejection admission_check_hello(struct admission *admission,
         return PEERS_REJECTED_IDENTITY;
     }
     if (peer_hello->to != admission->self) {
-        /* A removed member must learn of its removal even if this member replaced one it knew. */
+        /*
+         * The peer dialed another member id, perhaps that of a member that this node has replaced.
+         * If the peer has been removed, report the removal rather than the wrong id.
+         */
         if (member == NULL && peer_hello->cluster_id != 0 &&
             peer_hello->cluster_id == admission_own_cluster(admission) &&
             check_unknown_peer(admission, peer_hello, now, text, text_bytes) ==

@@ -93,8 +93,9 @@ static bool remove_member(const struct step *step, const struct ms_conf_member *
 }
 
 /*
- * Adds a learner, or gives a data id to `reserved` if that is not NULL. A new member's id is the
- * log index of the entry that adds it, so that no id is ever used twice.
+ * Adds a learner. If `reserved` is not NULL, that learner already exists as a placeholder, and only
+ * its URLs and data directory id are set. A new member's id is the log index of the entry that adds
+ * it, so that no id is ever used twice.
  */
 static void add_learner(const struct step *step, const struct ms_conf_member *reserved,
                         const char *urls, uint64_t data_id)
@@ -103,7 +104,7 @@ static void add_learner(const struct step *step, const struct ms_conf_member *re
                                .id = step->leader->status.basic.last_index + 1};
 
     while (membership_find(step->conf, goal.id) != NULL) {
-        goal.id++; /* An operator has chosen this id. */
+        goal.id++; /* Skip an id that an operator has already given to a member. */
     }
     if (reserved != NULL) {
         goal = (struct member_goal){.operation = MS_MEMBER_UPDATE_URL, .id = reserved->id};
@@ -156,8 +157,8 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
         return false;
     }
     /*
-     * Without a quorum, the removal would stay uncommitted. It would then take effect when the
-     * member returns with its old data directory.
+     * Do not propose the removal without a quorum. The entry would stay uncommitted, and would
+     * later remove the member even if it came back with its old data directory.
      */
     if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
         !has_quorum(step)) {
@@ -181,8 +182,9 @@ static bool join(const struct step *step)
         return false;
     }
     /*
-     * The sender has never run its workers. If a voter has the sender's data id, the sender is
-     * therefore an old copy of that voter's directory.
+     * Replace a voter even if its data directory id matches the sender's. A node sends this request
+     * only if it has never run its workers, so the sender must have an outdated copy of that
+     * voter's directory.
      */
     if (member != NULL &&
         (is_voter(member) || (member->data_id != 0 && member->data_id != request->data_id))) {
@@ -216,7 +218,7 @@ static bool is_listed(const struct step *step, const struct ms_conf_member *memb
     return false;
 }
 
-/* The comparison of a list with the membership. */
+/* The result of comparing the nodes listed in an AUTO_RESIZE request with the membership. */
 struct comparison {
     size_t voters; /* The number of listed voters. */
     size_t reachable_voters;
@@ -225,7 +227,10 @@ struct comparison {
     const struct ms_conf_member *unlisted;  /* The member to remove next. */
 };
 
-/* Removing learners and then unreachable voters first never lowers the failure tolerance. */
+/*
+ * Returns the order in which members are removed: learners, then unreachable voters, then reachable
+ * voters. This order preserves the most failure tolerance.
+ */
 static int removal_rank(const struct step *step, const struct ms_conf_member *member)
 {
     if (!is_voter(member)) {
@@ -262,7 +267,10 @@ static struct comparison compare(const struct step *step)
     return found;
 }
 
-/* Removes an unlisted voter, but only if the listed nodes have a quorum by themselves. */
+/*
+ * Removes a voter that the resize request does not list, but only if the listed nodes have a quorum
+ * by themselves.
+ */
 static void shrink(const struct step *step, const struct comparison *found)
 {
     const struct member_service_options *options = step->leader->options;

@@ -149,7 +149,10 @@ static void handle_outcome(struct member_service *service, struct request *reque
                            const struct member_outcome *outcome, struct ms_instant now)
 {
     if (outcome->code == MS_MEMBER_NO_LEADER && request->was_resent) {
-        /* The former leader may have proposed an earlier attempt, which can still be committed. */
+        /*
+         * Keep waiting instead of retrying. The responding node is no longer the leader, but it
+         * may have proposed an earlier attempt, which can still be committed.
+         */
         return;
     }
     if (outcome->code == MS_MEMBER_BUSY || outcome->code == MS_MEMBER_NO_LEADER) {
@@ -347,9 +350,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * The requested change was lost, so it is safe to send the request again. Had the change
-         * been in the log, it would have come before all entries of later terms. But this node has
-         * applied an entry of a later term without having seen the change.
+         * The requested change was lost, so it is safe to send the request again. This node has
+         * applied an entry of a later term without seeing the change. If the change were in the
+         * log, it would have come before that entry.
          */
         request->sent_term = 0;
         request->retry_at = now;

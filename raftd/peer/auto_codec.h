@@ -37,9 +37,12 @@ enum auto_operation {
 };
 
 enum auto_state {
-    /* The responder is not the request's target, whose host name now leads to another node. */
+    /*
+     * The responder is not the node that the request was meant for. That node's host name now
+     * resolves to the responder.
+     */
     AUTO_OTHER_NODE = 1,
-    AUTO_EMPTY = 2, /* The responder has no data, and has seen no sign of a cluster. */
+    AUTO_EMPTY = 2, /* The responder has no data, and does not know of any existing cluster. */
     /* A cluster exists or existed, but the responder is not a running member of it. */
     AUTO_OUTSIDE = 3,
     /* In the remaining states, the responder is a member, and sends its membership. */

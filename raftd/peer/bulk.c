@@ -1,21 +1,28 @@
 /*
- * Bulk traffic: the connection for log entries, and the receipts on that connection and on snapshot
- * connections.
+ * Bulk traffic: the connection for log entries, and the RECEIPT frames that drive flow control
+ * (flow.h) on that connection and on snapshot connections.
  *
- * A message normally goes straight into the connection's send queue. If it is for another zone, or
- * if the handshake is still in progress, it waits in the `deferred` queue instead. That queue is
- * cut into parts as the socket takes data, so the work of compression is spread over time. The
- * receiver joins the parts, and parses the result as a sequence of MESSAGE frames.
+ * A message normally goes straight into the connection's send queue. It waits in the `deferred`
+ * queue instead if the peer is in another zone or the handshake is still in progress. The
+ * `deferred` queue is split into parts as fast as the socket accepts data, which spreads the work
+ * of compression over time. The receiver joins the parts, and parses the result as a sequence of
+ * MESSAGE frames.
  */
 #include <sys/param.h>
 
 #include "common/le.h"
 #include "raftd/peer/private.h"
 
-/* The next part is prepared when fewer than this many bytes are ready to be written. */
+/*
+ * The next part of the `deferred` queue is prepared when the send queue holds fewer than this many
+ * bytes.
+ */
 #define REFILL_BYTES (64u * 1024u)
 
-/* Minimum bytes between two polls that count as a transfer. Fewer bytes could be just pings. */
+/*
+ * A peer counts as sending data only if at least this many bytes have arrived since the last
+ * peers_poll_transit(). Fewer bytes could be just pings.
+ */
 #define TRANSFER_BYTES_MIN 512u
 
 /* Limit on the unacknowledged entries of a peer. It keeps the send queue from filling up. */
@@ -83,7 +90,10 @@ uint64_t peers_in_flight_limit(const struct peers *peers, node_id peer)
             window_bytes = peer_compress_input_for(&entries->compression, window_bytes);
         }
     }
-    /* One window is in the network. The other covers the time that the peer needs for its fsync. */
+    /*
+     * Allow two flow control windows: one for the entries in the network, and one for the entries
+     * that are waiting for the peer's fsync.
+     */
     return MIN(2 * window_bytes, IN_FLIGHT_BYTES_MAX);
 }
 
@@ -126,7 +136,10 @@ static void poll_incoming(struct peer_connection *connection, struct peers_trans
         connection->stream.reader.buffer != NULL || connection->parts.buffer != NULL;
 
     connection->polled_offset = connection->stream.bytes_received;
-    /* An older release sends entries on the message connection. */
+    /*
+     * On the message connection, count the bytes only if a frame is partly received. An older
+     * release sends its log entries on that connection.
+     */
     if (new_bytes >= TRANSFER_BYTES_MIN &&
         (connection->channel != PEER_CHANNEL_MESSAGES || is_incomplete)) {
         transit->is_receiving = true;
@@ -152,8 +165,8 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
         }
     }
     /*
-     * Ignore the data of a peer that has no message connection to this node, because that peer
-     * could not announce that it has stepped down.
+     * Do not count a peer's data as a sign of life unless the peer also has a message connection to
+     * this node. Without that connection, a leader could not report that it has stepped down.
      */
     transit.is_receiving &= hears_messages;
     return transit;

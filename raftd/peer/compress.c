@@ -10,7 +10,10 @@
 /* Compressing a part that fits into one packet would not make it arrive sooner. */
 #define PART_BYTES_MIN 1400u
 
-/* After n incompressible parts in a row, 2^(n-1) - 1 parts are skipped. This is the largest n. */
+/*
+ * Limit on the backoff for incompressible data. After n incompressible parts in a row, the next
+ * 2^(n-1) - 1 parts are sent without trying to compress them. n stops growing at this value.
+ */
 #define FAILURES_MAX 5u
 
 void peer_compressor_fini(struct peer_compressor *compressor)
@@ -68,7 +71,10 @@ size_t peer_compress(struct peer_compressor *compressor, struct peer_compress_hi
 int peer_decompress(struct peer_compressor *compressor, const uint8_t *data, size_t len_bytes,
                     size_t *part_bytes)
 {
-    /* The library also decodes obsolete formats, which a peer never sends. */
+    /*
+     * Require the magic number of the current zstd format. The library would also decode obsolete
+     * formats, which a peer never sends.
+     */
     static const uint8_t magic[] = {0x28, 0xb5, 0x2f, 0xfd};
     size_t result;
 

@@ -12,9 +12,10 @@
 #define QUEUE_US_MAX UINT64_C(150000)
 
 /*
- * The base round-trip time is raised if a delay persists at the minimum window, because the route
- * may have changed. However, another connection's queued data may also cause the delay. This limit
- * keeps such connections from raising each other's base without end.
+ * Upper limit when the base round-trip time (that of the idle link) is raised. The base is raised
+ * if delays persist even at the minimum window, because the route may have changed. The delays can
+ * also come from another connection's queued data. Without this limit, two connections could keep
+ * raising each other's base.
  */
 #define RAISED_BASE_US_MAX UINT64_C(500000)
 
@@ -53,8 +54,8 @@ void peer_flow_sent(struct peer_flow *flow, uint64_t offset, uint64_t now_us)
         flow->burst_end_us = now_us + flow->base_us / 8;
     }
     /*
-     * Measure the round trip of the last write of a burst, because the first write does not wait in
-     * the queue that the burst causes. Measure only an offset that triggers a receipt at once.
+     * Time the last write of a burst, because only the later writes see the queuing delay that the
+     * burst causes. Time only a write that makes the receiver send a receipt at once.
      */
     if (now_us <= flow->burst_end_us && peer_flow_is_receipt_due(flow->sent_offset, offset)) {
         flow->timed_offset = offset - offset % PEER_FLOW_RECEIPT_BYTES;
@@ -76,7 +77,10 @@ static void set_window(struct peer_flow *flow, uint64_t window_bytes)
     flow->late_count = 0;
 }
 
-/* Grows the window by at most a factor of two, and only as far as it is used. */
+/*
+ * Grows the window after a receipt that arrived on time. The window grows to at most twice the
+ * bytes that were actually in flight.
+ */
 static void handle_timely(struct peer_flow *flow, uint64_t round_trip_us, uint64_t target_us)
 {
     const uint64_t used_bytes = flow->timed_in_flight_bytes;

@@ -1,10 +1,11 @@
 /*
  * Flow control for a connection that carries log entries or a snapshot.
  *
- * The receiving process reports how many bytes it has read, in RECEIPT frames. The sender keeps at
- * most one window of bytes unreported. TCP alone would fill the socket buffers and the queues of
- * the network, which hold seconds of data on a slow link. Heartbeats would wait in the same network
- * queues, and a hung sender would seem alive until its socket buffer was empty.
+ * The receiving process reports how many bytes it has read, in RECEIPT frames. The sender stops
+ * when it is one window ahead of the last receipt. Without this limit, TCP would fill the socket
+ * buffers and the queues of the network, which hold seconds of data on a slow link. Heartbeats
+ * would wait in the same network queues, and a hung sender would seem alive until its socket buffer
+ * was empty.
  *
  * The window is the measured delivery rate times a target round-trip time. The target is slightly
  * above the round-trip time of the idle link, so the link stays busy and its queue stays short.
@@ -34,11 +35,12 @@ struct peer_flow {
     /* The offset whose round trip is being measured, or 0 if there is none. */
     uint64_t timed_offset;
     uint64_t timed_at_us;
-    uint64_t burst_end_us;          /* Until this time, a further write replaces timed_offset. */
+    /* End of the current burst of writes. Until this time, each write can replace timed_offset. */
+    uint64_t burst_end_us;
     uint64_t timed_in_flight_bytes; /* Unreported bytes when timed_offset was sent. */
     uint64_t peak_bytes;            /* Most unreported bytes since the last measurement. */
     uint64_t base_us;               /* Round-trip time of the idle link. */
-    /* The current run of round trips that exceeded the target. */
+    /* Number of consecutive round trips that took longer than the target. */
     unsigned late_count;
     uint64_t late_since_us, late_shortest_us;
 };

@@ -72,7 +72,11 @@ int peer_hosts_on_introduction(struct peer_connection *connection, const struct 
     return MS_OK;
 }
 
-/* Returns true if a member with a newer membership has named a host that the certificate has. */
+/*
+ * Returns true if the peer's certificate is valid for the host that another member reported for
+ * this peer in an INTRODUCTION frame. The report counts only if the reporter's membership is newer
+ * than this node's.
+ */
 static bool was_introduced(const struct peer_connection *connection)
 {
     const struct peers_events *events = connection->peers->options.events;

@@ -61,7 +61,10 @@ void peer_member_list_ask(struct peer_connection *connection)
     }
 }
 
-/* Ends the connection like a rejected one: without a warning, and with a pause before the next. */
+/*
+ * Closes the connection after the response has arrived. The connection is marked as rejected, so
+ * that no warning is logged and the next attempt is delayed.
+ */
 static void end_exchange(struct peer_connection *connection)
 {
     connection->rejected = true;

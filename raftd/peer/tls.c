@@ -87,7 +87,10 @@ static bool has_own_certificate(const struct peer_tls *tls)
 static bool is_valid_for(X509 *certificate, const char *host)
 {
     char name[MS_PEER_URL_BYTES];
-    /* Certificates contain neither the zone of an IPv6 address nor the final dot of a name. */
+    /*
+     * Strip the zone of an IPv6 address and the final dot of a host name, because certificates
+     * contain neither.
+     */
     size_t len_bytes = strcspn(host, "%");
     int result;
 
@@ -134,7 +137,10 @@ static bool has_allowed_name(const struct peer_tls *tls, X509 *certificate)
         const char *name = strsep(&rest, ",");
 
         name += strspn(name, " ");
-        /* To OpenSSL, a name that starts with a dot stands for all names in that domain. */
+        /*
+         * Pass "*.example.com" as ".example.com", which OpenSSL matches with all names in that
+         * domain.
+         */
         if (name[0] != '\0' &&
             (has_common_name(certificate, name) ||
              is_valid_for(certificate, strncmp(name, "*.", 2) == 0 ? name + 1 : name))) {
@@ -341,7 +347,10 @@ static int create_context(int bundle_fd, SSL_CTX **out, struct ms_err *err)
         SSL_CTX_free(context);
         return ms_err_set(err, MS_EINVAL, 0, "OpenSSL rejected the TLS settings for peers");
     }
-    /* Even a node without CAs must verify certificates, so that it rejects all of them. */
+    /*
+     * Always require a valid certificate, even if this node has no CAs. Such a node then rejects
+     * every certificate instead of accepting any.
+     */
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
                        SSL_CTX_get_verify_callback(context));
     SSL_CTX_set_cert_verify_callback(context, verify_certificate, NULL);
@@ -504,7 +513,11 @@ int peer_tls_read(struct peer_tls_session *session, uint8_t *dst, size_t capacit
             return read_status(session, result);
         }
         session->is_established = true;
-        session->error[0] = '\0'; /* The peer may have offered an unknown key and a certificate. */
+        /*
+         * Clear any error about an unknown cluster key, because the peer has authenticated with a
+         * certificate instead.
+         */
+        session->error[0] = '\0';
     }
     result = SSL_read_ex(session->ssl, dst, capacity_bytes, len_bytes);
     if (result != 1) {

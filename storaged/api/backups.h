@@ -40,7 +40,10 @@ struct api_backup {
     uint64_t offset;
     enum ms_backup_format format;
     int status; /* any status other than MS_OK is sent to the apid and ends the backup */
-    /* the snapshot, while `stream` is still busy with this slot's previous backup; otherwise -1 */
+    /*
+     * Descriptor of the snapshot file while this backup waits for `stream` to finish the slot's
+     * previous backup. Otherwise -1.
+     */
     int fd;
     raft_index snapshot_index;
     bool had_space;    /* true if there was enough disk space at some time during this backup */
@@ -68,9 +71,10 @@ void api_backups_fini(struct api_backups *backups);
 void api_backups_collect(struct api_backups *backups);
 
 /*
- * Fails the backups that may have caused a shortage of disk space. Such a backup began before the
- * shortage, and keeps the blocks of a deleted snapshot file in use. The snapshots before
- * oldest_index have been deleted. Call this function periodically, also while space is not short.
+ * Aborts backups that hold on to disk space during a shortage. A backup is aborted if it began
+ * before the shortage and is still reading a snapshot file that has been deleted. Snapshots before
+ * oldest_index have been deleted. Call this function periodically, even while there is enough
+ * space.
  */
 void api_backups_check_space(struct api_backups *backups, bool is_short, raft_index oldest_index);
 

@@ -19,7 +19,10 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
         const uint64_t id = ms_import_next_key(&import).lease;
         const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
 
-        /* A lease that belongs to one key could end before another key is attached to it. */
+        /*
+         * Treat a lease that belongs to a single key as missing. It ends with that key, possibly
+         * before the imported key is attached to it.
+         */
         if (id != 0 && (lease == NULL || lease->is_key_owned)) {
             return MS_RESULT_LEASE_NOT_FOUND;
         }
@@ -37,8 +40,9 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
 }
 
 /*
- * A key's version can only grow while the key exists. When a mirror overwrites outdated keys, it
- * keeps their versions exact by first deleting those whose version is too high.
+ * Returns true if this mirror write must delete some keys and create them again. A mirrored key
+ * must get the same version as in the source, but a put can only raise the version. Keys whose
+ * local version is too high are therefore deleted first.
  */
 static bool recreates_keys(const struct ms_import_mirror *mirror)
 {
@@ -84,7 +88,10 @@ static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t 
         return rc == MS_ENOENT ? MS_OK : rc;
     }
     if (rc == MS_OK && !change.tombstone) {
-        /* The engines assume that version 1 does not replace another version. */
+        /*
+         * Make the version higher than the existing one. In particular, the engines assume that
+         * version 1 never replaces an existing key.
+         */
         change.kv.version = MAX(kv->version, old.version + 1);
     }
     change.kv.mod_revision = step->meta->revision + 1;

@@ -61,8 +61,8 @@ struct lease {
     struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
     /*
-     * remaining time that the last lease checkpoint recorded; 0 means the full TTL. It exceeds the
-     * TTL while an import holds the lease (common/kv/import.h).
+     * remaining time that the last lease checkpoint recorded; 0 means the full TTL. An import can
+     * set it higher than the TTL (hold_s in common/kv/import.h).
      */
     uint64_t remaining_s;
     raft_index renewal_index; /* log index of the grant or the last renewal */
@@ -150,7 +150,10 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
 int lease_table_renew(struct lease_table *lease_table, struct engine *engine, uint64_t id,
                       raft_index renewal_index, struct ms_err *err);
 
-/* Replaces the stored fields of the existing lease that has the id of `wanted`. Its keys stay. */
+/*
+ * Overwrites the stored fields of the existing lease wanted->id with those of `wanted`. The lease
+ * keeps its attached keys.
+ */
 int lease_table_replace(struct lease_table *lease_table, struct engine *engine,
                         const struct lease *wanted, struct ms_err *err);
 

@@ -65,7 +65,11 @@ void live_size_change(struct live_size *size, const struct engine_change *change
 struct count_step {
     uint64_t bytes;
     size_t keys;
-    size_t last_bytes; /* 0 unless the step has ended before the last key */
+    /*
+     * length of `last`, the key at which this step stopped; 0 if the step reached the end of the
+     * store
+     */
+    size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX];
 };
 

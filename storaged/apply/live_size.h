@@ -17,7 +17,10 @@
 #include "common/kv/command.h"
 #include "storaged/engine/engine.h"
 
-/* One step of the count ends after this many keys or bytes. */
+/*
+ * If the state has no stored size, the keys are counted in steps. A step ends after this many keys
+ * or bytes.
+ */
 #define LIVE_SIZE_STEP_KEYS  2048
 #define LIVE_SIZE_STEP_BYTES (UINT64_C(4) << 20)
 
@@ -40,7 +43,10 @@ int live_size_store(struct live_size *size, struct engine *engine, struct ms_err
 void live_size_change(struct live_size *size, const struct engine_change *change,
                       const struct ms_kv *old);
 
-/* Counts some more keys. Call it between engine batches until size->is_complete is true. */
+/*
+ * Runs one step of the initial count of all keys. Call this function between engine batches until
+ * size->is_complete is true.
+ */
 int live_size_count_step(struct live_size *size, struct engine *engine, struct ms_err *err);
 
 #endif

@@ -85,16 +85,18 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 
 struct revision_bump_promotion {
-    uint64_t revision;     /* the standby's revision, which is above the source's at synced_ms */
+    /* the standby's revision; it is higher than the source cluster's revision at time synced_ms */
+    uint64_t revision;
     uint64_t min_revision; /* value of `mirror promote --min-revision`, or 0 */
     uint64_t synced_ms;
     uint64_t wall_ms; /* the time of the promotion, at most MS_IMPORT_TIME_MS_MAX */
 };
 
 /*
- * Returns the revision at which a promoted standby continues. It exceeds the revisions that the
- * source can have used since synced_ms, under the same assumption about the write rate as a
- * restore. It also exceeds the revisions of a source that has itself been restored in the meantime.
+ * Returns the revision at which a standby continues after its promotion. The result exceeds every
+ * revision that the source cluster can have used since synced_ms, even if the source was restored
+ * from a backup in the meantime. As for a restore, this assumes that the source averaged fewer than
+ * REVISION_BUMP_PER_TERM revisions per millisecond.
  */
 uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *promotion);
 

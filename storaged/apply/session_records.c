@@ -15,9 +15,9 @@
 #define CODE_MASK ((1u << CODE_BITS) - 1)
 
 /*
- * Only the result codes below LOW_CODES fit in CODE_BITS bits. For a higher code, code - LOW_CODES
- * is stored instead. The flags are then set to HIGH_CODE_FLAGS, a combination that never occurs
- * otherwise.
+ * Only the result codes below LOW_CODES fit in CODE_BITS bits. A higher code is stored as the
+ * difference from LOW_CODES. To mark this case, the outcome's flags are set to HIGH_CODE_FLAGS, a
+ * combination that never occurs otherwise.
  */
 #define LOW_CODES       CODE_MASK
 #define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)
@@ -256,8 +256,8 @@ static int load_body(void *ctx, const uint8_t *name, size_t name_bytes, const ui
     struct session_chunk *chunk = NULL;
     struct session *session;
     /*
-     * the decoded record name; at.number usually numbers a chunk (a group of outcomes), but this
-     * record holds one operation's result, so at.number is that operation's sequence number
+     * The decoded record name. In a record that holds one operation's result, at.number is the
+     * operation's sequence number and not a chunk number.
      */
     struct session_chunk_name at;
 
