@@ -17,10 +17,9 @@
 #include "storaged/node_private.h"
 
 /*
- * Threshold that decides whether writes wait or are rejected when the disk is full. It applies to
- * the bytes that clients have overwritten or deleted since writes were last rejected. At or above
- * the threshold, writes wait, because compaction is likely to free space. Below it, writes are
- * rejected.
+ * When the disk is full, writes wait if clients have overwritten or deleted at least this many
+ * bytes since writes were last rejected. Compaction is then likely to free space. Below this
+ * threshold, writes are rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 

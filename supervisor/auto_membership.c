@@ -23,7 +23,10 @@
 #include "supervisor/notify.h"
 #include "supervisor/supervisor_private.h"
 
-/* Interval of the periodic work during the wait, and the pause before a helper is restarted. */
+/*
+ * Interval of the periodic work while the node waits to become a member. Also the delay before the
+ * lookup helper is restarted.
+ */
 #define TICK_MS 500
 /* Time by which each tick extends the service manager's startup timeout. */
 #define EXTEND_MS 30000
@@ -92,7 +95,9 @@ static int send_request(struct wait *wait, int helper_fd, struct ms_err *err)
                        : rc;
 }
 
-/* Returns MS_EPEER if the helper has exited, or must be replaced because its credentials are old.
+/*
+ * Runs the lookup helper until it responds. Returns MS_EPEER if the helper must be restarted,
+ * because it has exited or because the peer certificates have changed.
  */
 static int run_helper(struct wait *wait, struct ms_err *err)
 {
@@ -131,8 +136,8 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     request->removed_id = removal->is_removed ? s->config.id : 0;
     request->removed_cluster_id = removal->cluster_id;
     /*
-     * A removed node may no longer be in --initial-cluster, so its URLs come from its data
-     * directory.
+     * Set this node's peer URLs explicitly, because a removed node may no longer be listed in
+     * --initial-cluster. Its URLs come from its data directory.
      */
     if (ms_config_own_urls(&s->config, request->config.advertise_peer_urls) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
@@ -288,7 +293,10 @@ bool auto_membership_record_removal(struct supervisor *s)
         ms_log_err(MS_LOG_ERROR, "cannot record the removal of this node", &err);
         return false;
     }
-    /* Only a new process gets root's privileges and the service manager's sockets again. */
+    /*
+     * Setting up the node again needs a new process if this one has given up root's privileges or
+     * has used sockets from the service manager.
+     */
     return !s->user.must_switch && !s->listeners.is_activated;
 }
 

@@ -23,8 +23,8 @@ int auto_membership_wait(struct supervisor *s, struct ms_err *err);
 
 /*
  * Marks the data directory as that of a removed member, and logs any failure. Returns true if this
- * process can set up the node again and wait to rejoin the cluster. Otherwise the node waits at its
- * next start.
+ * process can set up the node again and wait to rejoin the cluster. If the result is false, that
+ * wait begins only when the node is next started.
  */
 bool auto_membership_record_removal(struct supervisor *s);
 

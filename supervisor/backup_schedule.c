@@ -26,7 +26,10 @@
 #define RETRY_MS_MIN UINT64_C(10000)
 #define RETRY_MS_MAX UINT64_C(900000)
 
-/* A helper is killed if it makes no progress for one interval, within these limits. */
+/*
+ * The backup helper is killed if it makes no progress for one backup interval. That timeout is
+ * clamped to the following limits.
+ */
 #define STALL_MS_MIN UINT64_C(15000)
 #define STALL_MS_MAX UINT64_C(120000)
 
@@ -45,7 +48,8 @@ struct backup_schedule {
     struct supervisor *s;
     /* Fires when the next step is due, or at the deadline of a running helper. */
     uv_timer_t timer;
-    char dir[MS_CONFIG_PATH_BYTES]; /* The options as of the last reload. */
+    /* dir, key_file and interval_ms are the options as of the last reload. */
+    char dir[MS_CONFIG_PATH_BYTES];
     char key_file[MS_CONFIG_PATH_BYTES];
     uint64_t interval_ms;
     struct ms_cluster_keys keys;
@@ -53,8 +57,9 @@ struct backup_schedule {
 
     bool must_find; /* True if the next step is to find the newest existing backup. */
     bool is_stopped;
-    struct ms_instant startup_ends_at; /* 0 once the node has caught up. */
-    uint64_t retry_ms;                 /* Delay after the last failure, or 0 after a success. */
+    /* Time at which to stop waiting for the node to catch up, or 0 once it has caught up. */
+    struct ms_instant startup_ends_at;
+    uint64_t retry_ms; /* Delay after the last failure, or 0 after a success. */
 
     uv_poll_t *poll; /* Watches the helper's socket. NULL if no helper is running. */
     struct offline helper;
@@ -119,7 +124,10 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
 
     schedule->must_find = false;
     schedule->retry_ms = 0;
-    /* If a backup's time is in the future, the clock was or is wrong, so its age is unknown. */
+    /*
+     * Ignore a backup whose time is in the future. Its age is unknown, so the next backup is due
+     * now.
+     */
     if (report->has_backup && report->time_s <= now_ms / 1000) {
         set_newest(schedule, report->time_s, report->size_bytes);
         age_ms = MIN(age_ms, now_ms - report->time_s * 1000);
@@ -221,8 +229,9 @@ static int send_request(const struct backup_schedule *schedule, struct ms_err *e
     int rc = MS_OK;
 
     /*
-     * With the data ID in the source name, a member that has lost its data starts a new series of
-     * backups. Clusters that have the same id also get separate series.
+     * Include the data directory's random id in the source part of the backup's name. A member that
+     * has lost its data then starts a new series of backups. Two clusters with the same cluster id
+     * also get separate series.
      */
     (void)snprintf(request.source, sizeof(request.source), "m%" PRIu64 ".%08" PRIx32, s->config.id,
                    (uint32_t)s->datadir.data_id);

@@ -323,7 +323,10 @@ static int read_peer_settings(const struct ms_config *config, struct ms_tls_sett
                  "--peer-auto-tls encrypts peer connections but does not authenticate peers, so "
                  "anyone who can reach the peer port can read and change all data; use "
                  "--cluster-key-file or --peer-tls-cert instead");
-    /* No peer checks the hosts in this certificate, so a missing URL does no harm. */
+    /*
+     * Ignore a failure to get this node's URL. The URL only adds a host name to the certificate,
+     * and peers do not check those names.
+     */
     (void)ms_config_own_url(config, own_url, sizeof(own_url));
     (void)snprintf(urls, sizeof(urls), "%s,%s", own_url, config->listen_peer_urls);
     return self_signed_prepare(&request, out, err);

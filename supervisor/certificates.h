@@ -100,8 +100,8 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
                            struct ms_err *err);
 
 /*
- * Calls certificates_configure() at startup, before the supervisor has become `user`. A self-signed
- * certificate is in the data directory, so the files are then opened as that user.
+ * Calls certificates_configure() at startup, before the supervisor switches to `user`. If the
+ * certificate is self-signed, opens the files as `user`, because they are in the data directory.
  */
 int certificates_start(struct certificates *certificates, const struct ms_config *config,
                        const struct privileges_user *user, struct ms_err *err);

@@ -9,7 +9,10 @@
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
 
-/* A node that has not caught up after this time serves its old state, so the warning is due. */
+/*
+ * Maximum time that the warning about missing authentication waits for the node to catch up. A node
+ * that is still behind serves its old state, so the warning applies.
+ */
 #define CATCH_UP_MS 10000
 
 static uint64_t storaged_gauge(const struct supervisor *s, enum ms_metric metric)
@@ -24,7 +27,8 @@ static bool has_caught_up(struct supervisor *s)
     const uint64_t applied = storaged_gauge(s, MS_METRIC_STORE_APPLIED);
 
     if (storaged->generation == 0) {
-        return !s->datadir.was_used && s->config.join == 0; /* A new cluster has no users. */
+        /* Before storaged first starts, only a new cluster is known to have no users. */
+        return !s->datadir.was_used && s->config.join == 0;
     }
     return storaged->state == WORKER_RUNNING && applied > 0 &&
            applied >= storaged_gauge(s, MS_METRIC_LOG_LAST_INDEX);

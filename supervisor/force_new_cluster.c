@@ -72,9 +72,9 @@ static int create_marker(const struct supervisor *s, struct ms_err *err)
 }
 
 /*
- * Copies this node's peer URLs in the new cluster. etcd's command line supplies a default for the
- * advertised URL. That default does not replace the URLs that the node was first started with,
- * because operators often force a new cluster with only a few of the usual options.
+ * Stores the peer URLs that this node will have in the new cluster. If the advertised URL is just
+ * etcd's default, uses the URLs that the node was first started with. The reason is that operators
+ * often omit the usual options when they force a new cluster.
  */
 static int own_urls(const struct ms_config *config, char dst[static MS_PEER_URL_BYTES],
                     struct ms_err *err)
@@ -187,7 +187,8 @@ static int build(const struct supervisor *s, struct ms_err *err)
 
 /*
  * Fails if BUILT_NAME/name exists and is not a real directory. storaged could have put a symbolic
- * link there. Once that link was installed, storaged's sandbox would grant access to its target.
+ * link there. If that link were moved into the data directory, the sandbox would give storaged
+ * access to the link's target.
  */
 static int check_built(const struct supervisor *s, const char *name, struct ms_err *err)
 {
@@ -222,7 +223,10 @@ static int replace_entry(const struct supervisor *s, const char *name, struct ms
     if (rc != MS_OK || !exists) {
         return rc;
     }
-    /* With --wal-dir, the log is a link. Its target must exist until the new log is in place. */
+    /*
+     * With --wal-dir, the old log is a symbolic link. Resolve it now, but delete its target only
+     * after the new log is in place.
+     */
     (void)snprintf(path, sizeof(path), "%s/%s", s->config.node_dir, name);
     has_old_log = log_owner_resolve(path, old_log);
     rc = remove_entry(s, name, err);
@@ -301,7 +305,10 @@ int force_new_cluster_run(struct supervisor *s, struct ms_err *err)
     if (rc == MS_OK) {
         rc = set_exists(s, MARKER_NAME, &was_forced, err);
     }
-    /* was_used is recorded with a delay, so also look for a directory that storaged creates. */
+    /*
+     * Check whether storaged has created its snapshot directory. The was_used flag alone does not
+     * show whether the node has data, because that flag is recorded with a delay.
+     */
     if (rc == MS_OK) {
         rc = set_exists(s, MS_NODE_DIR_SNAPSHOTS, &has_data, err);
     }

@@ -88,7 +88,10 @@ static bool is_local_only(const union socket_address *address)
 
 /* ---- binding ---- */
 
-/* Gives wanted->security to the sockets with the wanted address. Returns false if there is none. */
+/*
+ * Adds wanted->security to each socket in the set that already has the wanted address. Returns
+ * false if there is no such socket.
+ */
 static bool reuse(struct listener_set *set, const struct wanted_socket *wanted)
 {
     bool is_found = false;

@@ -15,7 +15,10 @@ static int open_destination(const struct ms_config *config, const char *name, in
     /* With --user, root opens a file that the user could have replaced with a symbolic link. */
     const int no_follow = config->user[0] != '\0' ? O_NOFOLLOW : 0;
 
-    /* Duplicate the standard descriptors, because a socket cannot be opened through /dev. */
+    /*
+     * Duplicate standard error or standard output instead of opening its path, which fails if the
+     * stream is a socket.
+     */
     if (strcmp(name, "stderr") == 0 || strcmp(name, "/dev/stderr") == 0) {
         *out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
     } else if (strcmp(name, "stdout") == 0 || strcmp(name, "/dev/stdout") == 0) {

@@ -76,7 +76,10 @@ static int load_new(struct ms_config *config, struct ms_err *err)
     return rc == MS_OK ? keep_only_self(config, 0, err) : rc;
 }
 
-/* Handles a directory that was created with --id and --cluster. Its Raft log has the membership. */
+/*
+ * Loads the configuration for a data directory that has no members file, because it was created
+ * with --id and --cluster. The membership is in its Raft log.
+ */
 static int load_without_file(struct ms_config *config, const struct datadir_info *info,
                              struct ms_err *err)
 {
@@ -108,9 +111,9 @@ static bool is_listed(const struct ms_config *config, const char *urls)
 }
 
 /*
- * Rejects a Unix-domain socket that only the members file names as this node's peer URL. The file
- * is not trusted, because storaged can edit it. Such a URL would make the node create a socket
- * file, and would let raftd connect to Unix-domain sockets.
+ * Rejects a Unix-domain socket as this node's peer URL if that URL comes only from the members
+ * file. The file is not trusted, because storaged can edit it. Such a URL would make the node
+ * create a socket file, and would let raftd connect to Unix-domain sockets.
  */
 static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
 {

@@ -154,7 +154,10 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
 {
     int rc = config->user[0] == '\0' ? MS_OK : adopt_groups(config->user, user, err);
 
-    /* Check first, because files that root creates would make a later start with --user fail. */
+    /*
+     * Check that the sandboxed workers can use the directory before creating any files in it. Files
+     * that root creates would make a later start with --user fail.
+     */
     if (rc == MS_OK && !user->must_switch && config->sandbox == MS_SANDBOX_ON) {
         rc = ms_sandbox_check_dir(config->node_dir, err);
     }

@@ -98,8 +98,8 @@ void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /*
  * Forbids or allows sending snapshots to followers. While sending is forbidden, new and waiting
- * transfers are rejected. Forbidding also makes each transfer in progress fail at its next read,
- * even if sending has been allowed again by then.
+ * transfers are rejected. A transfer that is in progress when sending is forbidden fails at its
+ * next read, even if sending is allowed again before that read.
  */
 void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden);
 

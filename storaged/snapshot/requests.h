@@ -62,9 +62,8 @@ void snapshot_requests_init(struct snapshot_requests *requests,
 bool snapshot_requests_has_new(const struct snapshot_requests *requests, raft_index index);
 
 /*
- * Queues a snapshot request, or fails the request immediately if the queue is full. The snapshot
- * must include at least the entries up to `applied`, the current applied index, even if the request
- * asks for a lower index.
+ * Queues a snapshot request, or fails the request immediately if the queue is full. `applied` is
+ * the current applied index. If the request's minimum index is lower, it is raised to `applied`.
  */
 void snapshot_requests_add(struct snapshot_requests *requests,
                            const struct ms_control_take_snapshot *req, raft_index applied);

@@ -225,9 +225,9 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * The result is correct even though `locations` omits batches whose entries were all
-     * overwritten. An omitted batch cannot lower the result, because a later batch overwrote it
-     * starting at the same or a lower log index.
+     * `locations` omits the batches whose entries were all overwritten, but that does not change
+     * the result. Each omitted batch was overwritten by a later batch that starts at the same or a
+     * lower log index.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

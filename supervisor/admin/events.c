@@ -52,7 +52,10 @@ static bool read_date(const char **at, uint64_t *out_ms)
     }
     date = (struct tm){.tm_year = (int)year - 1900, .tm_mon = (int)month - 1, .tm_mday = (int)day};
     *out_ms = (uint64_t)timegm(&date) * MS_PER_S;
-    /* timegm() turns a day that does not exist into a day of another month. */
+    /*
+     * Reject a day that does not exist, such as February 30. timegm() moves such a day to another
+     * month.
+     */
     return date.tm_mon == (int)month - 1;
 }
 
@@ -273,7 +276,10 @@ static json_t *event_to_json(const struct v3_node_event *event)
                  json_object_set_new(object, texts[i].name,
                                      json_string(printable(texts[i].value, text))) != 0;
     }
-    /* An alarm can name a member id that does not fit in jansson's integers. */
+    /*
+     * Write a number above INT64_MAX as a string, because jansson's integers are signed. The member
+     * id in an alarm can be that large.
+     */
     for (size_t i = 0; !failed && i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const uint64_t value = numbers[i].value;
 

@@ -28,8 +28,8 @@ int admin_events_parse(const char *const *words, size_t count, uint64_t now_ms,
 
 /*
  * Writes the events as a table, or as one line of JSON. The events may come from an untrusted
- * source. `unreachable` is borrowed, is added to the JSON, and may be NULL. Returns MS_ENOMEM if
- * memory runs out.
+ * source. `unreachable` is a borrowed JSON array of the endpoints that failed, or NULL. It appears
+ * only in JSON output. Returns MS_ENOMEM if memory runs out.
  */
 int admin_events_render(const struct v3_events_response *events, json_t *unreachable, bool json,
                         FILE *out);

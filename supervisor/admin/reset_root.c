@@ -20,7 +20,10 @@ void admin_reset_root_begin(struct client *client)
     admin_set_deadline(client, request->deadline_ns);
 }
 
-/* Accepts any value, because a faulty apid may send an invalid code. */
+/*
+ * Returns the message for an error code. Accepts any value, because a faulty apid may send an
+ * invalid code.
+ */
 static const char *failure_text(enum ms_reset_root_code code)
 {
     switch (code) {

@@ -30,7 +30,10 @@ static int open_path(const char *path)
     struct stat st;
     int fd = -1;
 
-    /* Open a FIFO for reading too, so that its lines wait while the collector is not running. */
+    /*
+     * Open a FIFO for both reading and writing. Written lines then wait in the FIFO while the
+     * process that collects them is not running.
+     */
     if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode)) {
         fd = open(path, O_RDWR | flags, FILE_MODE);
     }
@@ -39,13 +42,19 @@ static int open_path(const char *path)
 
 int audit_file_open(struct audit_file *file, const char *path, struct ms_err *err)
 {
-    /* A standard stream cannot be opened by name if it is a socket or another user's pipe. */
+    /*
+     * Duplicate standard output or standard error instead of opening its path. Opening the path
+     * fails if the stream is a socket or another user's pipe.
+     */
     const int standard_fd = standard_fd_of(path);
     const bool is_shared = standard_fd >= 0;
     const int fd = is_shared ? fcntl(standard_fd, F_DUPFD_CLOEXEC, 0) : open_path(path);
     struct stat st;
 
-    /* EPERM means that the operator has given the file to another user, or made it append-only. */
+    /*
+     * Ignore EPERM from fchmod(). It means that the operator has given the file to another user, or
+     * made it append-only.
+     */
     if (fd < 0 || fstat(fd, &st) != 0 ||
         (!is_shared && S_ISREG(st.st_mode) && fchmod(fd, FILE_MODE) != 0 && errno != EPERM)) {
         const int rc = ms_err_set(err, MS_EIO, errno, "cannot open the audit log %s", path);
@@ -61,7 +70,10 @@ int audit_file_open(struct audit_file *file, const char *path, struct ms_err *er
     return MS_OK;
 }
 
-/* Returns how much to write at once. A FIFO gets whole lines, in pieces that are atomic. */
+/*
+ * Returns how many bytes to pass to the next write(). Unless the file is a regular file, this is as
+ * many whole lines as a pipe accepts atomically.
+ */
 static size_t piece_bytes(const struct audit_file *file, const char *lines, size_t len_bytes)
 {
     if (file->is_regular || len_bytes <= AUDIT_LINE_BYTES_MAX) {

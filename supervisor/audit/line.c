@@ -9,7 +9,10 @@
 #include "common/json.h"
 #include "common/utf8.h"
 
-/* Upper bound on the JSON of one field, including its name and the original length. */
+/*
+ * Upper bound on the size of one field in JSON. This includes the field's name and, for a truncated
+ * value, the extra field that holds the original length.
+ */
 #define FIELD_BYTES_MAX (MS_JSON_ESCAPED_BYTES(MS_AUDIT_KEY_BYTES_MAX) + 128)
 
 /* Truncation can leave at most this many bytes of an incomplete UTF-8 character. */
@@ -52,7 +55,10 @@ static size_t valid_prefix_bytes(const uint8_t *text, size_t len_bytes)
     return at;
 }
 
-/* Writes a text as a string. Uses base64 if it is not UTF-8, or if its escapes are too long. */
+/*
+ * Writes a text field as a JSON string. Uses base64 if the text is not UTF-8, or if the escaped
+ * text would be too long.
+ */
 static char *put_text(char *start, const struct ms_audit_record *record, enum ms_audit_field field)
 {
     const struct ms_audit_value *value = &record->values[field];

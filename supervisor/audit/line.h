@@ -21,8 +21,8 @@ struct audit_line_header {
 };
 
 /*
- * Writes the line to dst and returns its length. Returns 0 if the line would be too long, which
- * only a combination of fields that no real request has can cause.
+ * Writes the line to dst and returns its length. Returns 0 if the line would be too long. The
+ * record of a real request never has enough fields for that.
  */
 size_t audit_line_format(const struct audit_line_header *header,
                          const struct ms_audit_record *record,

@@ -37,7 +37,10 @@ struct buffer {
     char bytes[BUFFER_BYTES];
 };
 
-/* The data of the background thread. The event loop may use it only while that thread is idle. */
+/*
+ * One batch of file I/O for the background thread. The event loop may use this struct only while
+ * that thread is idle.
+ */
 struct job {
     struct audit_file file;
     struct buffer *lines;
@@ -240,7 +243,10 @@ static int accept_record(struct source *source, const struct ms_audit_record *re
     return MS_OK;
 }
 
-/* Reads from the socket once. Returns MS_OK, MS_EAGAIN, MS_EPEER at its end, or MS_ECORRUPT. */
+/*
+ * Reads from the worker's socket once, and logs the complete records. Returns MS_EAGAIN if no data
+ * is available, MS_EPEER if the socket is closed or broken, and MS_ECORRUPT for an invalid record.
+ */
 static int receive(struct source *source)
 {
     const ssize_t count =
@@ -272,7 +278,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct source *source = poll->data;
     const int rc = receive(source);
 
-    (void)status; /* The read has detected any error. */
+    (void)status; /* `status` is ignored, because receive() detects any socket error. */
     (void)events;
     if (rc == MS_EPEER || rc == MS_ECORRUPT) {
         (void)uv_poll_stop(poll);
@@ -400,7 +406,7 @@ int audit_log_create(uv_loop_t *loop, const struct ms_config *config, struct ms_
     return MS_OK;
 }
 
-/* Waits until no job is running. Returns false if that takes until the deadline. */
+/* Waits until no job is running. Returns false if a job is still running at the deadline. */
 static bool wait_for_job(struct audit_log *log, struct ms_instant deadline)
 {
     struct pollfd done = {.fd = log->thread.done_fd, .events = POLLIN};
@@ -428,7 +434,10 @@ void audit_log_destroy(struct audit_log *log)
     }
     start_job(log, true);
     if (!wait_for_job(log, deadline)) {
-        /* The thread hangs in a system call. It keeps its memory until the process exits. */
+        /*
+         * The background thread is blocked in a system call. Do not free the memory that it is
+         * using.
+         */
         ms_log(MS_LOG_ERROR, "the audit log's disk is not responding; the last lines may be lost",
                MS_F_STR("file", log->job.path));
         uv_close((uv_handle_t *)&log->done, NULL);

@@ -24,7 +24,7 @@
 #define TAG_FINAL      crypto_secretstream_xchacha20poly1305_TAG_FINAL
 #define OVERHEAD_BYTES (BACKUP_MESSAGE_BYTES - BACKUP_CHUNK_BYTES)
 
-/* Larger than any valid key file. */
+/* Size limit for reading a key file. Every valid key file is smaller. */
 #define KEY_FILE_BYTES_MAX 4096
 
 _Static_assert(KEY_CHECK_AT - STREAM_AT == crypto_secretstream_xchacha20poly1305_HEADERBYTES &&

@@ -17,7 +17,10 @@
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
 #define TIME_BYTES  32
 
-/* Age after which the temporary file of another source counts as abandoned. */
+/*
+ * A temporary backup file of another writer counts as abandoned once it has not been modified for
+ * this long.
+ */
 #define ABANDONED_S 86400
 
 void backup_name_format(const struct backup_name *name, char dst[static BACKUP_NAME_BYTES])
@@ -111,7 +114,10 @@ int backup_series_find_newest(const char *dir, const char *source, struct backup
     return close_dir(&entries, MS_OK, dir, err);
 }
 
-/* Advances to the next backup that `newest` makes redundant. */
+/*
+ * Advances to the next backup that is in the same series as `newest`, is older, and does not have a
+ * higher revision.
+ */
 static bool next_older(struct ms_dir *dir, const struct backup_name *newest, uint64_t *sequence)
 {
     struct backup_name name;

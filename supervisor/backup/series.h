@@ -39,25 +39,29 @@ void backup_name_format(const struct backup_name *name, char dst[static BACKUP_N
 bool backup_name_parse(const char *text, struct backup_name *out);
 
 /*
- * Finds the backup of `source` with the highest sequence number, in any cluster, and its size. Both
- * results are all zero if there is none. Returns MS_EIO if the directory cannot be read.
+ * Finds the backup with the highest sequence number among those written by `source`, regardless of
+ * their cluster id. Outputs its parsed name and its size, or zeros if there is no such backup.
+ * Returns MS_EIO if the directory cannot be read.
  */
 int backup_series_find_newest(const char *dir, const char *source, struct backup_name *out,
                               uint64_t *size_bytes, struct ms_err *err);
 
 /*
- * Deletes the oldest backups in the series of `newest`, so that `keep` remain, and counts them in
- * *deleted. `keep` must be positive. A backup is never deleted if it is not older than `newest`, or
- * if it has a higher revision. The revision check keeps the earlier backups of a cluster that has
- * lost its data. If a deletion fails, the function continues, and then returns MS_EIO.
+ * Deletes the oldest backups in the series of `newest`, so that `keep` remain. `keep` must be
+ * positive. *deleted receives the number of deleted backups. If a deletion fails, the function
+ * continues, and returns MS_EIO at the end.
+ *
+ * Only backups that are older than `newest` are deleted. A backup with a higher revision than
+ * `newest` is always kept, because the cluster may have lost its data since that backup.
  */
 int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
                         uint64_t *deleted, struct ms_err *err);
 
 /*
  * Removes the temporary files (supervisor/admin/backup_file.h) of backups whose writer was killed.
- * Files of other sources are removed only after a day, because the lock of a writer on another
- * machine may not be visible here. Errors are ignored, because the next backup tries again.
+ * A live writer holds a lock on its file, but a lock taken on another machine may not be visible
+ * here. Files of writers other than `source` are therefore removed only after a day. Errors are
+ * ignored, because the next backup tries again.
  */
 void backup_series_remove_partial(const char *dir, const char *source);
 

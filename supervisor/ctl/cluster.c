@@ -9,7 +9,7 @@
 
 #define ERROR_PREFIX "error: "
 
-/* Like client_invoke(), but skips the endpoints that run a release without the method. */
+/* Like client_invoke(), but skips the endpoints whose server is too old to support the method. */
 static int invoke(struct client *client, enum client_call kind, enum v3_call_id method,
                   const void *request, struct ms_err *err)
 {

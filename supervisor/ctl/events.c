@@ -97,7 +97,7 @@ static int merge_print(const struct merge *merge, bool json, struct ms_err *err)
     if (merge->source_count > 1) {
         qsort(items, shown.events.count, sizeof(*items), compare_events);
     }
-    /* Two endpoints may belong to the same member. */
+    /* Remove duplicate events, because two endpoints may belong to the same member. */
     for (size_t i = 0; i < shown.events.count; i++) {
         if (count == 0 || compare_events(&items[count - 1], &items[i]) != 0) {
             items[count++] = items[i];

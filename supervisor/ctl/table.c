@@ -133,7 +133,10 @@ const struct ctl_command ctl_commands[] = {
      "After a demotion, a mirror from any source may overwrite the cluster's data.\n"
      "Until then, promote undoes the demotion.\n",
      .run_data = ctl_mirror_demote},
-    /* A row without a subcommand matches any operand, so it must follow its siblings. */
+    /*
+     * This row must come after the other `mirror` rows, because a row without a subcommand matches
+     * any operand.
+     */
     {{"mirror", NULL, 0, 0, "mirror --from URLS",
       .options = OPTIONS_DATA | OPTIONS_SOURCE | OPTION(ONCE) | OPTION(INTERVAL)},
      "copy another cluster to a standby continuously",

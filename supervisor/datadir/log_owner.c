@@ -58,13 +58,16 @@ static bool is_owner(const char *record, const struct directory_id *self, const 
     if (strcmp(path, real_path) == 0) {
         return true;
     }
-    /* An inode number alone proves little, because each file system has its own numbers. */
+    /*
+     * The directory may have been renamed. Without a creation time, this cannot be verified,
+     * because another file system can have the same inode number.
+     */
     if (!self->has_birth_time) {
         return false;
     }
     /*
-     * A file system snapshot keeps the inode number and the creation time, but is on a different
-     * device from the original.
+     * Reject a file system snapshot of the owner. A snapshot has the same inode number and creation
+     * time as the directory at the recorded path, but is on a different device.
      */
     return !identify(path, &other) || strcmp(other.line, self->line) != 0 ||
            other.device == self->device;
@@ -127,7 +130,10 @@ static int lock_log(const char *log_dir, int *lock_fd, struct ms_err *err)
                : ms_err_set(err, MS_EIO, errno, "cannot lock %s", log_dir);
 }
 
-/* The file is overwritten in place. Its first line never changes, so a crash cannot corrupt it. */
+/*
+ * Overwrites the owner file in place. This is crash-safe, because the file's first line never
+ * changes.
+ */
 static int write_record(int fd, const char *owner_path, const char *record, struct ms_err *err)
 {
     const size_t len = strlen(record);

@@ -83,9 +83,9 @@ int removal_clear(const struct ms_config *config, struct ms_err *err)
 }
 
 /*
- * Returns true if storaged may have created the current entry. The only subdirectories that it
- * creates hold states (storaged/engine/state_epochs.h). Other subdirectories, such as lost+found,
- * are not the node's data.
+ * Returns true if the current directory entry may be storaged's data. That includes all files, and
+ * the subdirectories described in storaged/engine/state_epochs.h. Other subdirectories, such as
+ * lost+found, are not the node's data.
  */
 static bool is_data(const struct ms_dir *dir)
 {
@@ -117,7 +117,10 @@ static int empty_directory(const char *path, struct ms_err *err)
     char entry[ENTRY_BYTES + NAME_MAX + 1];
     int rc = MS_OK;
 
-    /* The disk may be unmounted. Its old data would reappear in the new member after a mount. */
+    /*
+     * Fail if the link's target is missing. Its disk may be unmounted, and the old data would
+     * reappear when the disk is mounted again.
+     */
     if (dir.error == ENOENT) {
         return ms_err_set(
             err, MS_EIO, 0,
@@ -144,8 +147,9 @@ static bool is_below(const char *path, const char *root)
 }
 
 /*
- * Returns true if the link at `path` may lead through a link that storaged has created. storaged
- * can create links in subdirectories of the data directory, but not in the data directory itself.
+ * Returns true if resolving the symbolic link `path` may pass through another link that storaged
+ * created. storaged can create links in subdirectories of the data directory, but not in the data
+ * directory itself.
  */
 static bool may_be_redirected(const char *path, const char *node_dir)
 {
@@ -171,7 +175,10 @@ static bool may_be_redirected(const char *path, const char *node_dir)
     return false;
 }
 
-/* Deletes one of the movable directories. A mount point or an operator's link is only emptied. */
+/*
+ * Deletes one of the directories listed in `movable`. If it is a mount point or a symbolic link
+ * that the operator created, only its contents are deleted.
+ */
 static int discard_directory(const struct ms_config *config, const char *name, struct ms_err *err)
 {
     const char *log_name =

@@ -39,8 +39,9 @@ struct paths {
     const char *base;           /* --wal-dir */
     char target[PATH_BYTES];    /* the log's directory in `base` */
     char temporary[PATH_BYTES]; /* the name of `target` while it is incomplete */
-    char link[PATH_BYTES];      /* the log's entry in the data directory */
-    char old[PATH_BYTES];       /* the name of the previous `link` until it is deleted */
+    char link[PATH_BYTES];      /* the log's usual path in the data directory */
+    /* the name to which the old `link` is renamed before it is deleted */
+    char old[PATH_BYTES];
 };
 
 static bool is_same_file(const char *first, const char *second)
@@ -61,7 +62,10 @@ static int set_exists(const char *path, bool *out, struct ms_err *err)
                                    : ms_err_set(err, MS_EIO, errno, "cannot access %s", path);
 }
 
-/* Makes this data directory the owner of log_dir, and moves its lock there. */
+/*
+ * Makes this data directory the owner of log_dir. Releases the lock on the previous log directory,
+ * and locks log_dir.
+ */
 static int claim(struct datadir *datadir, const struct paths *paths, const char *log_dir,
                  struct ms_err *err)
 {
@@ -99,7 +103,10 @@ static int remove_old_log(struct datadir *datadir, const struct paths *paths, st
 static int copy_file(const struct ms_dir *from, const char *to_dir, struct ms_err *err)
 {
     char to[PATH_BYTES + NAME_MAX + 1];
-    /* storaged could have created a link to a file that it may not read. */
+    /*
+     * Do not follow symbolic links. storaged could have created a link to a file that its sandbox
+     * does not allow it to read.
+     */
     const int from_fd = ms_file_open(from->fd, from->name, O_RDONLY | O_NOFOLLOW);
     ssize_t sent = -1;
     int to_fd = -1;
@@ -202,7 +209,10 @@ static bool is_empty(const char *path)
     return ms_dir_close(&dir, MS_OK, path, NULL) == MS_OK && !has_entry;
 }
 
-/* Fails if the entry `name` of --wal-dir shows that the new data directory should have data. */
+/*
+ * Fails if the entry `name` in --wal-dir is a log of etcd, or a log that was used with this data
+ * directory's path. The data directory should not be empty in either case.
+ */
 static int check_entry(const struct ms_config *config, const char *name, struct ms_err *err)
 {
     char path[PATH_BYTES + NAME_MAX];

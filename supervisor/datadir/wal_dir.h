@@ -17,20 +17,24 @@
 #define WAL_DIR_ETCD_PATTERN "*-*.wal"
 
 /*
- * Returns MS_EINVAL if the data directory is new although --wal-dir holds a log of etcd, or a log
- * that was last used at the data directory's path. The directory's disk is then probably not
- * mounted. Returns MS_EIO on failure. Call this before datadir_open() gives the directory an
- * identity.
+ * Detects a data directory whose disk is probably not mounted. Call this before datadir_open()
+ * creates the identity file.
+ *
+ * Returns MS_EINVAL if the data directory is new, but --wal-dir holds a log of etcd or a log that
+ * was last used with this data directory's path. Returns MS_EIO on failure.
  */
 int wal_dir_check_new(const struct ms_config *config, struct ms_err *err);
 
 /*
- * Makes the data directory's link point into config->wal_dir, which is created if necessary. A log
- * that is stored elsewhere is moved there. If the move is interrupted, the next call completes it.
- * Even if --wal-dir is not set, a log that the option placed earlier is claimed and locked.
+ * Makes the data directory's link to the Raft log point into config->wal_dir, which is created if
+ * necessary. A log that is stored elsewhere is moved there. If the move is interrupted, the next
+ * call completes it. If --wal-dir is no longer set, a log that it placed earlier is still claimed
+ * and locked.
  *
- * Returns MS_ENOENT if the node has had a log that is now in neither place, MS_EINVAL if --wal-dir
- * is below the log's usual place, MS_EBUSY if a log belongs to another data directory, or MS_EIO.
+ *   MS_ENOENT  The node has had a log, but it is in neither the data directory nor --wal-dir.
+ *   MS_EINVAL  --wal-dir is below the log's usual place in the data directory.
+ *   MS_EBUSY   A log belongs to another data directory.
+ *   MS_EIO     Any other failure.
  */
 int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 

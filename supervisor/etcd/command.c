@@ -126,7 +126,10 @@ static bool sets_option(const struct etcd_flag *flag, const char *option)
            (strcmp(flag->target, option) == 0 || strcmp(flag->name, option) == 0);
 }
 
-/* Writes the name by which a user of etcd's command line knows a native option. */
+/*
+ * Writes the name to show for a metastore option when the node was started with etcd's command
+ * line.
+ */
 static void name_option(const struct etcd_command *command, const struct ms_option *option,
                         char dst[static MS_ERR_TEXT_BYTES])
 {

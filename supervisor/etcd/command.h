@@ -35,9 +35,10 @@ int etcd_command_reload(int argc, char *const argv[], char *const environment[],
 void etcd_command_log_warnings(const struct etcd_command *command);
 
 /*
- * Replaces the native options in an error message by what the user wrote. An option that the user
- * did not set is replaced by etcd's flag, or by a METASTORE_* variable if etcd has no such flag.
- * Does nothing if command is NULL.
+ * Rewrites an error message for a user of etcd's command line. Each metastore option in the message
+ * is replaced by the flag or variable that the user wrote. If the user did not set the option, it
+ * is replaced by etcd's flag, or by a METASTORE_* variable if etcd has no such flag. Does nothing
+ * if command is NULL.
  */
 void etcd_command_reword(const struct etcd_command *command, struct ms_err *err);
 

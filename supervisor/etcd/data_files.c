@@ -57,7 +57,10 @@ static const char *find_database(const char *dir)
     char member[PATH_BYTES];
     struct stat st;
 
-    /* etcd makes its directory private, so another user can only see that it exists. */
+    /*
+     * Assume that an unreadable directory `member` holds etcd's data. etcd makes that directory
+     * private, so other users cannot look inside.
+     */
     (void)snprintf(member, sizeof(member), "%s/member", dir);
     if (lstat(member, &st) == 0 && !S_ISREG(st.st_mode) &&
         faccessat(AT_FDCWD, member, R_OK | X_OK, AT_EACCESS) != 0) {
@@ -66,7 +69,10 @@ static const char *find_database(const char *dir)
     if (exists(dir, "snap/db")) {
         return "snap/db"; /* dir is etcd's directory "member" */
     }
-    /* With --wal-dir, metastore's own log can be in member/wal, and etcd's log can be in wal. */
+    /*
+     * Ignore metastore's own log, which --wal-dir can place in member/wal. Also look for a log of
+     * etcd that --wal-dir has placed in the subdirectory `wal`.
+     */
     return has_match(dir, "member", "!(wal)") || has_match(dir, "member/wal", "!(metastore-*)") ||
                    has_match(dir, "wal", WAL_DIR_ETCD_PATTERN)
                ? "member/snap/db"

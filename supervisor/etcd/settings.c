@@ -88,7 +88,10 @@ static char *tidy_list(char *list)
     return list;
 }
 
-/* Parses a value into out->text and out->number. Returns NULL, or what the value should be. */
+/*
+ * Parses a value into out->text and out->number. Returns NULL on success, and otherwise a
+ * description of the expected value.
+ */
 static const char *parse_value(struct etcd_settings *settings, enum etcd_type type,
                                const char *value, struct etcd_setting *out)
 {
@@ -307,7 +310,10 @@ int etcd_settings_read(struct etcd_settings *settings, int argc, char *const arg
     if (rc != MS_OK || settings->action != MS_CONFIG_RUN) {
         return rc;
     }
-    /* Look for the file first, because the other variables are not even parsed if there is one. */
+    /*
+     * Look for the variable that names the YAML file first. If there is such a file, the other
+     * variables are not parsed.
+     */
     for (char *const *variable = environment; *variable != NULL && rc == MS_OK; variable++) {
         if (strncmp(*variable, file_variable, strlen(file_variable)) == 0) {
             rc = read_variable(settings, *variable, err);

@@ -38,7 +38,10 @@ static bool has_value(const struct etcd_setting *setting, const char *value)
     return setting->text != NULL && strcmp(setting->text, value) == 0;
 }
 
-/* Returns how the user wrote a flag, or the flag itself if it is not set. */
+/*
+ * Returns the flag, variable or YAML key with which the user set the flag `name`. Returns "--NAME"
+ * if the flag is not set.
+ */
 static const char *origin_of(const struct translator *t, const char *name)
 {
     const char *origin = get(t, name)->origin;
@@ -131,7 +134,10 @@ static int prepare(const struct translator *t, const struct etcd_flag *flag)
 
 /* ---- the member and the cluster -------------------------------------------------------------- */
 
-/* A data directory keeps the engines that it was created or restored with. */
+/*
+ * Sets the default data directory. If the directory already has an identity file, also selects the
+ * storage engine and the log type that are recorded there.
+ */
 static int derive_data_dir(const struct translator *t)
 {
     struct etcd_setting *dir = get(t, "data-dir");
@@ -238,13 +244,19 @@ static int derive_numbers(const struct translator *t)
     return MS_OK;
 }
 
-/* `amount` is the history to keep, in milliseconds or in revisions, or 0 to keep all of it. */
+/*
+ * Adds the options that control history retention. `amount` is the history to keep, in milliseconds
+ * if is_periodic is true and otherwise in revisions. 0 keeps all history.
+ */
 static void emit_history(const struct translator *t, bool is_periodic, int64_t amount)
 {
     struct etcd_setting *retention = get(t, "auto-compaction-retention");
     const char *everything = etcd_settings_format(t->settings, "%" PRId64, INT64_MAX);
 
-    /* `--history 0` would also prevent a compaction when space runs out. */
+    /*
+     * Express "no limit" as INT64_MAX. `--history 0` would also prevent a compaction when space
+     * runs out.
+     */
     emit(t, NULL, "history-max-bytes", everything);
     set_number(t, retention, amount);
     if (amount == 0) {
@@ -297,7 +309,10 @@ static bool lists_tls_url(const struct translator *t, const char *name)
     return urls != NULL && (strstr(urls, "https:") != NULL || strstr(urls, "unixs:") != NULL);
 }
 
-/* In etcd, the URLs decide whether TLS is used. A certificate overrides automatic TLS. */
+/*
+ * As in etcd, ignores the client TLS flags unless a listen URL uses TLS, and ignores --auto-tls if
+ * a certificate is given.
+ */
 static int derive_client_tls(const struct translator *t)
 {
     static const char *const flags[] = {"cert-file",        "key-file",        "trusted-ca-file",
@@ -347,7 +362,10 @@ static int derive_peer_tls(const struct translator *t)
     return MS_OK;
 }
 
-/* Go also accepts the names of the ChaCha20 suites without _SHA256. Adds that suffix. */
+/*
+ * Appends _SHA256 to the names of the ChaCha20 cipher suites that lack it. Go accepts both
+ * spellings.
+ */
 static int derive_cipher_suites(const struct translator *t)
 {
     static const char short_end[] = "_POLY1305";

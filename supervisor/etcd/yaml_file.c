@@ -20,7 +20,10 @@
 #define CLIENT_SECTION "client-transport-security"
 #define PEER_SECTION   "peer-transport-security"
 
-/* The nested mappings. The flag for one of their keys is the prefix followed by the key. */
+/*
+ * The nested mappings (sections) of the YAML file. A key in a section sets the flag whose name is
+ * the section's prefix followed by the key.
+ */
 static const struct section {
     const char *name;
     const char *prefix;
@@ -29,7 +32,7 @@ static const struct section {
                 {"socket-options", "socket-"},
                 {"discovery-config", "discovery-"}};
 
-/* The keys whose flags do not follow that rule. */
+/* The YAML keys whose flag name is not simply the section's prefix followed by the key. */
 static const struct {
     const char *section;
     const char *key;

@@ -61,7 +61,10 @@ static size_t choose_slot(const struct event_history *history)
     return oldest[largest];
 }
 
-/* The merged event describes the longest occurrence, or the last one if they have no duration. */
+/*
+ * Merges `event` into *stored. The result keeps the details of the longest occurrence, or of the
+ * latest one if the durations are equal.
+ */
 static void merge(struct ms_node_event *stored, const struct ms_node_event *event, uint64_t now_ms)
 {
     stored->count++;
@@ -95,7 +98,10 @@ enum event_history_outcome event_history_add(struct event_history *history,
             *slot = i;
             return EVENT_HISTORY_DUPLICATE;
         }
-        /* After the clock was set back, the difference wraps around, and is therefore large. */
+        /*
+         * If the clock was set back, the unsigned difference wraps around, and the stored event
+         * does not count as recent.
+         */
         if (now_ms - stored->time_ms < EVENT_HISTORY_BURST_MS &&
             (recent++ == 0 || stored->sequence > history->events[newest].sequence)) {
             newest = i;

@@ -1,18 +1,18 @@
 /*
- * The contents of the event history: decides which slot of the event page receives each event.
- * This module performs no I/O and reads no clock.
+ * The contents of the event history: decides which slot of the shared event page receives each
+ * event. This module performs no I/O and reads no clock.
  *
- * Two rules keep a flood of one kind from displacing the other kinds. Each kind has a burst, which
- * is a limit on similar events per minute. Events beyond that limit are merged into the newest
- * similar event. When all slots are in use, a new event replaces the oldest event of the kind that
- * uses the most slots relative to its weight (MS_EVENT_KINDS).
+ * Two rules keep a flood of one kind of event from displacing the other kinds. First, each kind has
+ * a limit on similar events per minute, called its burst. Events beyond that limit are merged into
+ * the newest similar event. Second, when all slots are in use, the kind that has the most slots
+ * relative to its weight (MS_EVENT_KINDS) loses its oldest event.
  */
 #ifndef METASTORE_SUPERVISOR_EVENTS_HISTORY_H
 #define METASTORE_SUPERVISOR_EVENTS_HISTORY_H
 
 #include "common/ipc/event_page.h"
 
-/* The period to which the burst of a kind applies. */
+/* The period over which similar events are counted toward their rate limit (the burst). */
 #define EVENT_HISTORY_BURST_MS 60000
 
 struct event_history {

@@ -78,7 +78,10 @@ static bool write_slots(struct job *job, int fd)
     return fdatasync(fd) == 0 && (!job->found_empty_file || fsync(job->dir_fd) == 0);
 }
 
-/* Opens the file for each job, so that a file that was deleted is created again. */
+/*
+ * Writes changed events to the file. The file is opened each time, so that it is created again if
+ * it was deleted.
+ */
 static void run_job(void *ctx)
 {
     struct job *job = ctx;

@@ -44,14 +44,20 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         (void)uv_poll_stop(poll);
         return;
     } else if (rc != MS_EAGAIN) {
-        /* Closing the listener releases the worker, which would otherwise wait forever. */
+        /*
+         * Close the seccomp listener. Otherwise a worker that makes a blocked call would wait
+         * forever for a response.
+         */
         ms_log_err(MS_LOG_WARN, "blocked system calls will not be reported", &err);
         (void)uv_poll_stop(poll);
         (void)close(calls->listener);
         calls->listener = -1;
         return;
     }
-    /* The kernel reports POLLERR if a signal interrupts its check, and libuv then stops polling. */
+    /*
+     * Resume polling, because libuv stops after POLLERR. The kernel reports POLLERR on the listener
+     * if a signal interrupts the poll.
+     */
     if (status < 0) {
         (void)uv_poll_start(poll, UV_READABLE, on_readable);
     }

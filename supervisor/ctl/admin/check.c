@@ -219,7 +219,10 @@ static int check_backup(struct check *check, const char *path, struct ms_err *er
     return MS_OK;
 }
 
-/* Checks etcd's data at `path`. Returns MS_ENOENT, and prints nothing, if it is other data. */
+/*
+ * Checks the etcd data at `path`. Returns MS_ENOENT, and prints nothing, if `path` does not hold
+ * etcd data.
+ */
 static int check_etcd(struct check *check, const char *path, struct ms_err *err)
 {
     const char *scratch_dir = getenv("TMPDIR");
@@ -308,7 +311,10 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
     if (strlen(absolute) >= MS_CONFIG_PATH_BYTES) {
         return ms_err_set(err, MS_EINVAL, 0, "the path %s is too long", absolute);
     }
-    /* With a key, only an encrypted file is trusted. Anybody could have written another source. */
+    /*
+     * If a backup key was given, accept only an encrypted backup file. Any other input could have
+     * been forged without the key.
+     */
     if (check->keys.count > 0) {
         return S_ISREG(st.st_mode)
                    ? check_backup(check, absolute, err)

@@ -3,8 +3,10 @@
  *
  * The command builds the data directory under a temporary name next to its final location, and
  * holds the same lock that a node would hold. The directory is renamed once it is complete and
- * durable. An existing directory that is used as it is may be a mount point, so the files are then
- * built inside it and moved up. The offline helper (see offline.h) writes the storage files.
+ * durable. The offline helper (see offline.h) writes the storage files.
+ *
+ * With --node-dir or etcdutl's options, the target directory may already exist and may be a mount
+ * point. If it exists, the files are built in a subdirectory of it and then moved up.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -257,7 +259,7 @@ static int open_source(struct restore *restore, struct ms_err *err)
         rc = restore_members_check(restore->arguments, &restore->source,
                                    restore->request.conf.member_count, err);
     }
-    /* Only etcd's data directories have a cluster ID. Its snapshots do not. */
+    /* Warn only if the source is an etcd data directory. An etcd snapshot has a cluster ID of 0. */
     if (rc == MS_OK && restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
         restore->request.conf.member_count > 1) {
         (void)fprintf(stderr, "warning: restore all members from copies of this one etcd member's "
@@ -308,7 +310,10 @@ static int move_up(const struct restore *restore, const char *name, struct ms_er
                                  : ms_err_set(err, MS_EIO, errno, "cannot rename %s", from);
 }
 
-/* Moves the identity file last. Until then, a node rejects the directory as unfinished. */
+/*
+ * Moves the restored files from work_dir to its parent. The identity file is moved last, because a
+ * node rejects the directory as unfinished until that file is present.
+ */
 static int move_all_up(const struct restore *restore, struct ms_err *err)
 {
     struct ms_dir dir = ms_dir_open(AT_FDCWD, restore->work_dir);

@@ -12,12 +12,15 @@
 #include "common/err.h"
 #include "supervisor/ctl/cli/arguments.h"
 
-/* Returns true if the target directory is used as it is, without a subdirectory for the id. */
+/*
+ * Returns true if the node's files go directly into the target directory, rather than into a
+ * subdirectory named after the member id.
+ */
 bool restore_config_is_flat(const struct arguments *arguments);
 
 /*
- * Parses the options as a node would, but ignores the environment. The membership has no cluster
- * id. Returns MS_EUSAGE if the options are invalid.
+ * Parses the options as a node would, but ignores the environment. Leaves the cluster id of the
+ * resulting membership unset. Returns MS_EUSAGE if the options are invalid.
  */
 int restore_config_load(const struct arguments *arguments, struct ms_config *config,
                         struct ms_conf_state *conf, struct ms_err *err);

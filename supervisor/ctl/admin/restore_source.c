@@ -82,7 +82,7 @@ static int convert_etcd(const struct restore_source_env *env, struct ms_offline_
 
 struct decryption {
     const struct restore_source_env *env;
-    int fd; /* The temporary file, or -1 before the first plaintext. */
+    int fd; /* The temporary file, or -1 until the first bytes have been decrypted. */
     struct progress progress;
     uint64_t done_bytes;
     uint64_t total_bytes;
@@ -135,7 +135,10 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
     const char *name = source->name;
     struct stat st;
 
-    /* With a key, only an encrypted file is trusted. Anybody could have written another source. */
+    /*
+     * If a backup key was given, skip these unencrypted kinds of source. They could have been
+     * forged without the key.
+     */
     if (env->keys->count == 0) {
         int rc;
 

@@ -1,6 +1,6 @@
 /*
- * The command `metastorectl snapshot`, and the request for the snapshot of a backup. For a backup,
- * the node only hands over an open descriptor of the snapshot.
+ * Implements `metastorectl snapshot`, and requests the snapshot from which a backup is written. The
+ * node does not write that backup. It only passes an open descriptor of the snapshot.
  */
 #include "supervisor/ctl/admin/snapshot.h"
 

@@ -21,7 +21,10 @@
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/client/download.h"
 
-/* The source in the names of the backups that this command writes to --backup-dir. */
+/*
+ * The SOURCE part of the file name (supervisor/backup/series.h) for the backups that this command
+ * writes to --backup-dir.
+ */
 #define SOURCE "cli"
 
 struct command {
@@ -59,10 +62,13 @@ static int read_destination(struct command *command, struct ms_err *err)
     return MS_OK;
 }
 
-/* Call end() even after an error. */
+/* Initializes *command from the arguments, and loads the keys. Call end() even after an error. */
 static int begin(struct command *command, const struct arguments *arguments, struct ms_err *err)
 {
-    /* In a node's container, a manual backup is encrypted like the scheduled ones. */
+    /*
+     * Default to the node's own environment variable. In a node's container, a manual backup is
+     * then encrypted like the scheduled ones.
+     */
     const char *key_file = arguments_has(arguments, OPTION_BACKUP_KEY_FILE)
                                ? arguments->text[OPTION_BACKUP_KEY_FILE]
                                : getenv("METASTORE_BACKUP_KEY_FILE");
@@ -83,7 +89,10 @@ static int begin(struct command *command, const struct arguments *arguments, str
     if (rc != MS_OK || !is_stdout(command)) {
         return rc == MS_OK ? ctl_signals_open(&monitor->cancel_fd, err) : rc;
     }
-    /* There is nothing to clean up, so a signal may end the process even during a blocked write. */
+    /*
+     * A backup to standard output leaves nothing to clean up. Do not block the termination signals,
+     * so that they can end the process even during a blocked write.
+     */
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN);
     return MS_OK;
@@ -114,7 +123,10 @@ static bool print_text(const struct backup_result *result, FILE *out)
             fprintf(out, "old backups deleted: %" PRIu64 "\n", result->deleted) >= 0);
 }
 
-/* Describes the backup if there is one, and frees the resources. Returns the command's status. */
+/*
+ * Prints the result if the backup is complete, and frees the resources. Returns the command's
+ * status.
+ */
 static int end(struct command *command, int rc, struct ms_err *err)
 {
     FILE *out = is_stdout(command) ? stderr : stdout;
@@ -252,6 +264,9 @@ int ctl_backup_remote(struct command_context *ctx, struct ms_err *err)
                     stderr);
     }
     rc = end(&command, rc, err);
-    /* The other exit statuses of the data commands do not describe a failure of a backup. */
+    /*
+     * Report all other errors as MS_EIO, because their exit statuses would be misleading for a
+     * backup.
+     */
     return rc == MS_OK || rc == MS_EUSAGE || rc == MS_EUNAVAILABLE ? rc : MS_EIO;
 }

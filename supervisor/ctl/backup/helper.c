@@ -33,7 +33,8 @@ static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64
     (void)total_bytes;
     if (ms_clock_elapsed_ms(*reported_at, now) >= REPORT_INTERVAL_MS) {
         *reported_at = now;
-        (void)send_report(&report); /* If the supervisor is gone, the socket cancels the job. */
+        /* Ignore a failure. If the supervisor is gone, its closed socket cancels the backup. */
+        (void)send_report(&report);
     }
 }
 
@@ -84,7 +85,10 @@ static int take_backup(const struct backup_helper_request *request,
 
 int backup_helper_main(void)
 {
-    /* The supervisor handles the signals that a terminal sends to the whole process group. */
+    /*
+     * Signals to ignore. A terminal sends some of them to the whole process group, and the
+     * supervisor handles those.
+     */
     static const int ignored[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE, SIGXFSZ};
     struct backup_helper_report report = {.is_last = 1};
     struct backup_helper_request request;

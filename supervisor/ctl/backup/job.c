@@ -19,8 +19,8 @@
 #include "supervisor/ctl/cli/signals.h"
 
 /*
- * On the node's own disk, a backup leaves space for this many snapshots. It also leaves space for
- * the Raft log: NODE_LOG_BYTES, or half of a small disk.
+ * A backup on the node's own disk must leave enough free space for this many snapshots and for the
+ * Raft log. The log's share is NODE_LOG_BYTES or half of the disk, whichever is less.
  */
 #define NODE_SNAPSHOTS 2
 #define NODE_LOG_BYTES (UINT64_C(512) << 20)
@@ -169,7 +169,10 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
     char stem[sizeof(BACKUP_NAME_PREFIX) + BACKUP_SOURCE_BYTES];
     struct backup_name newest;
     uint64_t size_bytes;
-    /* Naming the backup will need this listing, so find out now whether it works. */
+    /*
+     * List the directory now to detect an error early. Choosing the backup's name needs this
+     * listing later.
+     */
     const int rc =
         backup_series_find_newest(options->dir, options->source, &newest, &size_bytes, err);
 

@@ -67,7 +67,10 @@ struct backup_socket {
     bool is_local; /* True to take the node's data without contacting the leader. */
 };
 
-/* The source for a node on this machine. ctx is a struct backup_socket. */
+/*
+ * A backup_source_fn that gets the snapshot from a node on this machine. ctx is a struct
+ * backup_socket.
+ */
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err);
 
 #endif

@@ -45,7 +45,10 @@ static int store(char dst[static CREDENTIALS_TEXT_BYTES], const char *text, size
     return MS_OK;
 }
 
-/* Stores the name, which ends at `colon` if that is not NULL, and protects the process's memory. */
+/*
+ * Stores the user name, which ends at `colon` unless that is NULL. Also disables core dumps, to
+ * protect the password.
+ */
 static int begin(struct credentials *out, const char *user, const char *colon, struct ms_err *err)
 {
     const size_t name_bytes = colon != NULL ? (size_t)(colon - user) : strlen(user);
@@ -177,7 +180,10 @@ static int read_file(const char *path, const struct login_options *options, stru
     return rc;
 }
 
-/* Prompts on the terminal. Redirected standard input is not read, because it may hold a value. */
+/*
+ * Prompts for the password on the terminal. Does not read redirected standard input, because that
+ * may hold the command's own input.
+ */
 static int ask(const struct login_options *options, struct credentials *out, struct ms_err *err)
 {
     const bool uses_stdin = isatty(STDIN_FILENO) == 1;
@@ -216,7 +222,10 @@ int credentials_load(struct credentials *out, const struct arguments *arguments,
                                        options_row(options->user)->flag)
                           : MS_OK;
     }
-    /* As in etcdctl, a name may contain a colon if the password has an option of its own. */
+    /*
+     * As in etcdctl, do not split NAME:PASSWORD if the password was given in a separate option. The
+     * name may then contain a colon.
+     */
     colon = has_option ? NULL : strchr(user, ':');
     rc = begin(out, user, colon, err);
     if (rc != MS_OK) {

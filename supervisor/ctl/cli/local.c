@@ -98,7 +98,10 @@ int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
         return ms_err_set(err, MS_EIO, 0, "%s; specify a node with --endpoints", why.text);
     }
     (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);
-    /* Behind NAT, the advertised URLs may be unreachable from the node's own machine. */
+    /*
+     * Also try the listen URLs. Behind NAT, the advertised URLs may be unreachable from the node's
+     * own machine.
+     */
     if (dst[0] == '\0' || config.listen_client_urls[0] != '\0') {
         append_listen_urls(&config, dst);
     }

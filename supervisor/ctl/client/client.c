@@ -321,8 +321,9 @@ static int call_node(struct client *client, const struct call *call, struct ms_i
 }
 
 /*
- * Returns the linearizable read that checks a node. It reads the key "health", as etcdctl's health
- * check does. A user may not be allowed to read that key, but every user may list the members.
+ * Returns the linearizable read that checks whether a node is working. A client without credentials
+ * reads the key "health", as etcdctl does. A client with credentials lists the members instead,
+ * because its user may not be allowed to read that key.
  */
 static const struct call *probe_of(const struct client *client)
 {
@@ -452,8 +453,8 @@ int client_call(struct client *client, enum client_call kind, enum v3_call_id me
 }
 
 /*
- * Sends the requests on the connection of the last call, and passes on the responses up to the
- * first failure. Returns the number of responses.
+ * Sends the requests [first, end) at once on the current connection. Passes each response to
+ * on_response, and stops at the first failure. Returns the number of responses that were passed.
  */
 static size_t pipeline(struct client *client, struct call call, size_t first, size_t end,
                        client_response_fn *on_response, void *ctx)
@@ -492,8 +493,8 @@ int client_invoke_all(struct client *client, enum v3_call_id method, const void 
 
     assert(count <= CLIENT_REQUESTS_MAX);
     /*
-     * The first request, and each one that fails in the pipeline, is sent alone. That call finds a
-     * working node, logs in, or reports the error.
+     * Send the first request with client_invoke(), which finds a working node and logs in. Then
+     * pipeline the remaining requests. If one of them fails, start over from that request.
      */
     for (size_t done = 0; done < count;) {
         const int rc = client_invoke(

@@ -52,7 +52,8 @@ struct client {
     struct connection_ticker ticker;
     /*
      * If the caller sets this before the first call, requests carry the password instead of a
-     * token. Only metastore accepts that. It works without a quorum, which a login may need.
+     * token. This avoids a login, which may need a quorum. metastore accepts such requests, but
+     * etcd does not.
      */
     bool sends_password;
     /* If the caller sets this, scans and watches reject the responses of any other cluster. */

@@ -275,7 +275,10 @@ static const char *tls_reason(void)
     return reason != NULL ? reason : "the server closed the connection";
 }
 
-/* Writes for OpenSSL, whose own socket writer raises SIGPIPE if the connection is broken. */
+/*
+ * OpenSSL's write callback. It replaces OpenSSL's own socket writer, which raises SIGPIPE if the
+ * connection is broken.
+ */
 static int write_encrypted(BIO *bio, const char *data, int len_bytes)
 {
     const struct connection *connection = BIO_get_data(bio);

@@ -5,8 +5,8 @@
 #include "common/clock.h"
 
 /*
- * A server may have to write a whole snapshot before it sends the first byte. The wait for that
- * byte may therefore take this many times the timeout of a request.
+ * The timeout for the first byte of a snapshot, as a multiple of the request timeout. It is long
+ * because the server may have to write the whole snapshot first.
  */
 #define START_TIMEOUTS 30
 

@@ -7,8 +7,9 @@
 #include "supervisor/ctl/client/client.h"
 
 /*
- * Receives the next part, which is borrowed, and the size of the whole snapshot. While no data
- * arrives, it is called regularly with an empty part. An error ends the download.
+ * Callback that receives the next part of the snapshot (borrowed) and the snapshot's total size.
+ * While no data arrives, the callback is called regularly with an empty part. Returning an error
+ * ends the download.
  */
 typedef int client_part_fn(void *ctx, struct bytes part, uint64_t total_bytes, struct ms_err *err);
 

@@ -347,9 +347,9 @@ static bool create_session(struct grpc_channel *channel)
 }
 
 /*
- * Returns true if the channel can start a call. First reads what has arrived since the last call,
- * because the server may have closed the connection. A write that was sent on such a connection
- * would have an unknown outcome.
+ * Returns true if the channel can start a call. First reads any pending input, to detect whether
+ * the server has closed the connection. A write request that was sent on a closed connection would
+ * have an unknown outcome.
  */
 static bool is_usable(struct grpc_channel *channel)
 {

@@ -76,19 +76,26 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
                                            : rc;
 }
 
-/* Rejects a source that could lead back to the target, or whose data could be incomplete. */
+/*
+ * Rejects a source that is the target itself or another standby. A standby could be copying from
+ * the target, or its data could be incomplete.
+ */
 static int check_source(struct client *client, const struct copy_standby *target,
                         uint64_t source_id, struct ms_err *err)
 {
-    /* copier_check_distinct() does not work for a standby, which rejects lease grants. */
+    /*
+     * Compare the cluster ids to see whether the source may be the target. copier_check_distinct()
+     * cannot be used, because it grants a lease, which a standby rejects.
+     */
     const bool may_be_target =
         source_id == target->cluster_id && target->state.role == MS_STANDBY_ACTIVE;
     struct copy_standby source = {.revision = 0};
     const int rc = copy_standby_read(client, &source, err);
 
     /*
-     * etcd has no standby state. The state also cannot be read if the user lacks the root role or
-     * the source's disk is full.
+     * Accept a source whose standby state cannot be read. That happens if the source is etcd, if
+     * the user lacks the root role, or if the source's disk is full. The last two cases are errors
+     * if the source may be the target.
      */
     if (rc == MS_EVERSION || ((rc == MS_EPERM || rc == MS_EINVAL) && !may_be_target)) {
         return MS_OK;
@@ -114,7 +121,10 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
         .mirror = {.action = MS_MIRROR_ATTACH, .position.mirror_id = attachment->mirror_id}};
     struct copy_standby target = {.revision = 0};
     struct page source = {.revision = 0};
-    /* Read the target first, so that a fenced mirror stops even if the source is gone. */
+    /*
+     * Read the target first, so that a mirror that has lost the standby to a promotion or to
+     * another mirror stops even if the source is unreachable.
+     */
     int rc = copy_standby_read(copier->sink.client, &target, err);
 
     if (rc == MS_OK && attachment->was_attached) {
@@ -218,7 +228,7 @@ int copy_attach_check_history(struct copy_attachment *attachment, struct ms_err 
     int rc = copy_source_probe(&copier->source, &now, err);
     bool is_same = now.revision >= position->revision;
 
-    /* Every store starts at revision 1 without keys, so there is nothing to compare until then. */
+    /* Skip the comparison at revision 1, because every store is empty at that revision. */
     if (rc == MS_OK && is_same && position->revision > 1 &&
         (position->flags & MS_STANDBY_COPYING_KEYS) == 0) {
         rc = compare_counts(copier, &is_same, err);

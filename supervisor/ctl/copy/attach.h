@@ -1,6 +1,7 @@
 /*
- * Attaches a mirror to a standby. It checks that the source and the target belong together, takes
- * the standby over from any other mirror, and reads the position from which to continue.
+ * Attaches a mirror (a `metastorectl mirror` process) to a standby cluster. Attaching checks that
+ * the standby may copy this source, locks out any other mirror, and reads the position from which
+ * to continue copying.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_ATTACH_H
 #define METASTORE_SUPERVISOR_CTL_COPY_ATTACH_H
@@ -16,10 +17,11 @@ struct copy_attachment {
 };
 
 /*
- * Starts a new epoch, so that no earlier write of any mirror can take effect later. Sets the epoch
- * and the position of the copier's sink. Returns the errors of client_call(), or:
+ * Attaches the mirror. This increments the standby's epoch, which makes the standby reject all
+ * delayed writes of earlier attachments. Stores the new epoch and the standby's position in the
+ * copier's sink. Returns the errors of client_call(), or:
  *
- *   MS_EBUSY    The target must not be a standby of this source. The error says what to do.
+ *   MS_EBUSY    The target is not allowed to be a standby of this source. err says what to do.
  *   MS_EEXIST   The standby was promoted, demoted or taken over since this mirror last attached.
  *   MS_EPEER    The standby's state changed during the call. The caller can try again.
  */

@@ -7,7 +7,10 @@
 #include "common/kv/auth_change.h"
 #include "supervisor/ctl/client/client.h"
 
-/* Makes the call that has the effect of a valid change. Returns the errors of client_call(). */
+/*
+ * Applies a valid change by calling the matching method of the Auth service. Returns the errors of
+ * client_call().
+ */
 int copy_auth_call(struct client *client, const struct ms_auth_change *change, struct ms_err *err);
 
 #endif

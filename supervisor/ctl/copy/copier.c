@@ -13,7 +13,10 @@
  */
 #define QUIET_MS 200
 
-/* Maximum time for applying changes between two pages, so that a walk ends under any load. */
+/*
+ * Maximum time spent applying watched changes between two pages of keys. The limit ensures that a
+ * scan of all keys finishes under any write load.
+ */
 #define DRAIN_MS 2000
 
 /* Maximum number of attempts to read a page whose revision the source keeps compacting. */
@@ -26,7 +29,7 @@
 #define LEASE_SYNC_MS     1000
 #define LEASE_SYNC_FACTOR 10
 
-/* TTL of the lease that tells two clusters with the same id apart. */
+/* TTL of the temporary lease that copier_check_distinct() grants. */
 #define MARKER_TTL_S 600
 
 void copier_init(struct copier *copier, const struct copy_source *source, struct client *target)
@@ -171,7 +174,10 @@ static int receive(struct copier *copier, uint64_t wait_ms, struct ms_err *err)
         if (end < changes->count && changes->at[end].mod_revision == revision) {
             continue;
         }
-        /* check_equal() can move copier->revision past changes that cancel each other out. */
+        /*
+         * Skip the revisions that check_equal() has already accounted for. It can advance
+         * copier->revision past undelivered changes that cancel each other out.
+         */
         if (revision > copier->revision) {
             rc = add_changes(copier, &changes->at[first], end - first, err);
             copier->sink.position.revision = revision;
@@ -217,8 +223,9 @@ static int check_equal(struct copier *copier, struct ms_err *err)
 {
     struct client *client = copier->source.client;
     /*
-     * A search for newer keys makes etcd load every value. Without a prefix, the watch will deliver
-     * every revision, so search only if the watch has been quiet for a long time.
+     * Avoid the search for newer keys if possible, because it makes etcd load every value. Without
+     * a prefix, the watch normally reaches the source's revision by itself. In that case, search
+     * only after the watch has been quiet for a long time.
      */
     const bool may_search =
         copier->source.prefix.len_bytes > 0 || quiet_ms(copier) > client->options.timeout_ms / 2;
@@ -244,8 +251,8 @@ static int check_equal(struct copier *copier, struct ms_err *err)
         copy_sink_stay_above(&copier->sink, source.revision);
     } else if (rc == MS_OK && source.revision == copier->revision) {
         /*
-         * Either another client writes to the target, or a lease has expired there. Renewing the
-         * leases detects the second case, which can be repaired.
+         * The key counts differ. Either another client writes to the target, or a lease has expired
+         * there. Renew the leases to detect an expired lease, because a new copy can repair that.
          */
         copier->leases.renew_at = ms_clock_now();
         rc = copy_leases_hold(&copier->leases, err);
@@ -267,8 +274,8 @@ static bool should_check_equal(struct copier *copier)
         return !copier->is_equal && quiet_ms(copier) >= QUIET_MS;
     }
     /*
-     * Counting all keys is too expensive for a mirror, which runs all the time. It needs the check
-     * only if the source's revision has advanced without a change.
+     * A mirror runs all the time, so it must avoid check_equal(), which counts all keys. It needs
+     * the check only if the source's revision has advanced but the watch has delivered no change.
      */
     if (copier->sink.position.source_revision <= copier->revision || quiet_ms(copier) <= pause_ms ||
         !client_has_passed(copier->compare_at)) {
@@ -364,7 +371,11 @@ struct walk {
     bool needs_equal_versions; /* If false, a key may have a higher version in the target. */
 };
 
-/* A key also differs if a client that moves to the target would see its revision go backward. */
+/*
+ * Returns true if the target's key (`found`) must be replaced by the source's key (`wanted`). A
+ * lower mod_revision in the target counts as a difference, because a client that moves to the
+ * target would see the revision go backward.
+ */
 static bool differs(const struct walk *walk, const struct record *wanted,
                     const struct record *found)
 {
@@ -423,7 +434,10 @@ static void advance_position(struct copier *copier, const struct page *page)
     struct ms_standby_position *position = &copier->sink.position;
 
     if (page->has_more) {
-        /* A copy may resume at any earlier key, so a long key can be truncated. */
+        /*
+         * Record the last key as the point at which an interrupted copy resumes. A long key can be
+         * truncated, because resuming at an earlier key is safe.
+         */
         const struct bytes last = page->records.at[page->records.count - 1].key;
 
         position->next_key_bytes = (uint32_t)MIN(last.len_bytes, sizeof(position->next_key));
@@ -525,7 +539,10 @@ static int watch_and_walk(struct copier *copier, struct ms_err *err)
                : MS_OK;
 }
 
-/* Forgets the last run, raises the target's revision, and copies the leases. */
+/*
+ * Resets the copier's state, raises the target's revision above the source's, and copies the
+ * leases.
+ */
 static int restart(struct copier *copier, struct ms_err *err)
 {
     uint64_t revision;

@@ -1,11 +1,11 @@
 /*
- * Makes the keys and leases of a sink equal to those of a running source, and keeps them equal.
- * The functions return the same errors as client_call().
+ * Makes the keys and leases of a target store equal to those of a running source store, and keeps
+ * them equal. The functions return the same errors as client_call().
  *
- * The copier walks over all keys, one page at a time. It also watches the source from the start,
- * and applies the watched changes between pages. It reads each page at the revision up to which it
- * has applied changes. The walked keys are therefore always equal to the source's keys at that
- * revision, and a walk needs no old revision, however long it takes.
+ * The copier reads all keys, one page at a time, which is called a walk. It also watches the
+ * source, and applies the watched changes between pages. Each page is read at the revision of the
+ * last applied change. The keys copied so far therefore always match the source at one recent
+ * revision, and even a long walk never needs an old revision.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_COPIER_H
 #define METASTORE_SUPERVISOR_CTL_COPY_COPIER_H

@@ -8,8 +8,9 @@
 #include "common/queue.h"
 
 /*
- * A held lease lives for at least HOLD_S seconds, and for at least HOLD_TIMEOUTS times the timeout
- * of a request. It is renewed when a quarter of that time has passed.
+ * Until the clients move to the target, the copier keeps the copied leases alive (see leases.h).
+ * Each lease is given at least HOLD_S seconds to live, and at least HOLD_TIMEOUTS times the request
+ * timeout. It is renewed when a quarter of that time has passed.
  */
 #define HOLD_S        60
 #define HOLD_TIMEOUTS 6
@@ -24,8 +25,12 @@ _Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch 
 
 struct lease {
     struct ms_id_node node;
-    uint64_t ttl_s;      /* 0 for an adopted lease that has not been copied again. */
-    uint64_t seen_round; /* The last round in which the source had the lease. */
+    /*
+     * 0 if the lease was found in the target (copy_leases_adopt()) and has not been copied since.
+     */
+    uint64_t ttl_s;
+    /* The last round of copy_leases_sync() in which the source had the lease. */
+    uint64_t seen_round;
     /* A revision of the source by which the lease had ended, or 0 if the lease may still exist. */
     uint64_t ended_by;
     /* True if the lease had already ended when it was copied, so that its TTL is unknown. */
@@ -120,8 +125,8 @@ static int remember(struct copy_leases *leases, const struct v3_import_lease *gr
 
 /*
  * Copies up to MS_IMPORT_ITEMS_MAX leases with distinct ids. A lease that has already ended in the
- * source is copied only if have_keys is true, because its keys need it until their deletion is
- * copied.
+ * source is skipped, unless have_keys is true. have_keys means that the caller is about to write
+ * keys that are attached to these leases, so the leases must exist in the target.
  */
 static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, bool have_keys,
                  struct ms_err *err)
@@ -191,7 +196,10 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
         for (; at < keys->count && count < MS_IMPORT_ITEMS_MAX; at++) {
             const struct record *key = &keys->at[at];
             const struct lease *lease = key->lease != 0 ? find(leases, key->lease) : NULL;
-            /* A client can grant a new lease with the id of one that has ended. */
+            /*
+             * If the key was modified after the copied lease ended, a client has granted a new
+             * lease with the same id. That lease must be copied again.
+             */
             const bool is_copied = lease != NULL && lease->ttl_s != 0 &&
                                    (lease->ended_by == 0 || key->mod_revision <= lease->ended_by);
 
@@ -207,8 +215,9 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
 /* ---- requests for all leases ---- */
 
 struct selection {
-    struct v3_import_lease like; /* The hold and the action for each selected lease. */
-    uint64_t ended_by;           /* If not 0, selects only leases that ended by this revision. */
+    /* Template for the items. It supplies their `hold` and `action`. */
+    struct v3_import_lease like;
+    uint64_t ended_by; /* If not 0, selects only leases that ended by this revision. */
     struct v3_import_lease *items;
     size_t count;
 };
@@ -369,7 +378,10 @@ int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, 
         }
     }
     free(ids);
-    /* Read the source's revision. By that revision, the keys of the missing leases are deleted. */
+    /*
+     * Read the source's current revision. The source has deleted the keys of all ended leases by
+     * this revision.
+     */
     if (rc == MS_OK) {
         rc = copy_source_probe(leases->source, &now, err);
     }

@@ -33,8 +33,8 @@ void copy_leases_init(struct copy_leases *leases, const struct copy_source *sour
 void copy_leases_fini(struct copy_leases *leases);
 
 /*
- * Adds all leases of the target to an empty set. The next copy_leases_sync() copies each of them
- * again, or finds that it has ended.
+ * Records the leases that already exist in the target as copied leases. `leases` must be empty. The
+ * next copy_leases_sync() copies each lease again, or finds that it has ended in the source.
  */
 int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err);
 

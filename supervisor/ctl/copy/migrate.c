@@ -62,7 +62,10 @@ static void warn(void *ctx, const char *text)
     (void)fprintf(stderr, "warning: %s\n", text);
 }
 
-/* Both clients call this while they wait, so the progress line is updated even during a stall. */
+/*
+ * Updates the progress line. The source and target clients call this while they wait, so the line
+ * is updated even during a stall.
+ */
 static void show_progress(void *ctx)
 {
     const struct migration *migration = ctx;
@@ -134,7 +137,10 @@ static int sync_users(struct migration *migration, struct ms_err *err)
                                                           : MS_OK;
 }
 
-/* Signals are checked only between loop iterations, so that a signal never interrupts a write. */
+/*
+ * Applies the source's changes in a loop. Signals are checked only between iterations, so that a
+ * signal never interrupts a write.
+ */
 static int follow(struct migration *migration, struct ms_err *err)
 {
     struct copier *copier = &migration->copier;

@@ -1,7 +1,8 @@
 /*
- * The command `metastorectl mirror`. Keeps a standby equal to a live source until it is stopped.
+ * The command `metastorectl mirror`. Keeps a standby equal to a live source until the command is
+ * stopped.
  *
- * The process keeps nothing that it could not read from the standby again. After any failure, it
+ * All state that the command needs is stored in the standby. After any failure, the command
  * attaches again and continues from the standby's position, exactly as a new process would.
  */
 #include <stdio.h>
@@ -18,7 +19,10 @@
 /* The interval at which the mirror reads the source's revision and reports its lag. */
 #define HEARTBEAT_MS 500
 
-/* Number of the source's revisions whose time is remembered until the standby reaches them. */
+/*
+ * To measure the lag, the mirror remembers when the source was at each revision. This is the
+ * maximum number of such samples.
+ */
 #define SAMPLES_MAX 256
 
 /* The pause after a failure doubles from the first value to the second. */
@@ -37,7 +41,9 @@
 #define USERS_COPY_MS      60000
 #define USERS_PAUSE_FACTOR 4
 
-/* At the time `at`, the source had not passed `revision`. */
+/*
+ * A sample for measuring the lag: at the time `at`, the source's revision was at most `revision`.
+ */
 struct sample {
     uint64_t revision;
     struct ms_instant at;
@@ -61,7 +67,10 @@ struct mirror {
     /* What the command prints. */
     const char *state;
     struct ms_standby_position stored; /* The last position that the standby is known to have. */
-    uint64_t synced_ms;                /* Like ms_standby.synced_ms, by this machine's clock. */
+    /*
+     * Time up to which the standby has all of the source's changes, by this machine's wall clock.
+     */
+    uint64_t synced_ms;
     struct ms_instant print_at;
 };
 
@@ -90,12 +99,18 @@ static void print_state(struct mirror *mirror)
             message_with(fields, "keys_left", message_number(activity->total - activity->done));
     }
     output_fields(&mirror->ctx->output, fields);
-    /* A lost log must not stop the mirror. The command reports the failure when it ends. */
+    /*
+     * Keep mirroring even if the output cannot be written. The command reports that failure when it
+     * ends.
+     */
     (void)output_flush(&mirror->ctx->output, NULL);
     mirror->print_at = after_ms(mirror->ctx->arguments->number[OPTION_INTERVAL] * 1000);
 }
 
-/* Both clients call this while they wait, so the lag is also printed during an outage. */
+/*
+ * Prints the status if that is due. The source and target clients call this while they wait, so the
+ * lag is also printed during an outage.
+ */
 static void print_if_due(void *ctx)
 {
     struct mirror *mirror = ctx;
@@ -143,7 +158,10 @@ static void add_sample(struct mirror *mirror, struct sample sample)
     mirror->samples[mirror->sample_count++] = sample;
 }
 
-/* Removes the samples that the standby has reached. Returns the age of the newest of them. */
+/*
+ * Removes the samples whose revision the standby has reached. Returns the lag, which is the age of
+ * the newest removed sample, or COPY_SINK_LAG_UNKNOWN if none was removed.
+ */
 static uint64_t take_lag_ms(struct mirror *mirror)
 {
     size_t reached = 0;
@@ -200,7 +218,10 @@ static int on_page(void *ctx, struct ms_err *err)
 {
     struct mirror *mirror = ctx;
 
-    /* The standby's position now belongs to this copy, which a later attempt can resume. */
+    /*
+     * The full copy is under way. After a failure, the next attempt can resume it instead of
+     * starting over.
+     */
     mirror->needs_copy = false;
     return client_has_passed(mirror->heartbeat_at) ? heartbeat(mirror, err) : MS_OK;
 }
@@ -253,7 +274,10 @@ static int sync_users(struct mirror *mirror, struct ms_err *err)
 
 /* ---- one attempt ---- */
 
-/* Attaches, and then copies whatever cannot be reached by following the source's changes. */
+/*
+ * Attaches to the standby and copies the users and leases. Also copies the keys, unless following
+ * the source's changes is enough to catch up.
+ */
 static int start(struct mirror *mirror, struct ms_err *err)
 {
     struct copier *copier = &mirror->copier;
@@ -331,7 +355,10 @@ static bool is_permanent(int status, const struct ms_err *err)
         return !message_error_has(err, "space") && !message_error_has(err, "corrupt");
     }
     if (status == MS_EPERM) {
-        /* Frequent changes of the users can invalidate several tokens in a row. */
+        /*
+         * Retry after token errors, because frequent changes to the users can invalidate several
+         * tokens in a row.
+         */
         return !message_error_has(err, "auth token") && !message_error_has(err, "auth store");
     }
     return status == MS_EUSAGE || status == MS_EBUSY || status == MS_EEXIST;
@@ -340,7 +367,10 @@ static bool is_permanent(int status, const struct ms_err *err)
 static int run(struct mirror *mirror, struct ms_err *err)
 {
     struct client *target = &mirror->ctx->client;
-    /* A new cluster needs a moment to raise its cluster version. */
+    /*
+     * Retry after MS_EVERSION until this time, because a new cluster needs a moment to raise its
+     * cluster version.
+     */
     const struct ms_instant version_due = after_ms(target->options.timeout_ms);
 
     for (unsigned attempts = 1;; attempts++) {
@@ -421,6 +451,9 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
     copy_users_fini(&mirror.users);
     copier_fini(&mirror.copier);
     client_fini(&mirror.source.client);
-    /* A service manager can tell from the exit status that a restart would not help. */
+    /*
+     * Report MS_EEXIST with the exit status of MS_EBUSY, which tells a service manager that a
+     * restart would not help.
+     */
     return rc == MS_EEXIST ? MS_EBUSY : rc;
 }

@@ -26,9 +26,10 @@ void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
     const uint64_t floor = (source_revision / FLOOR_STEP + 2) * FLOOR_STEP;
     const uint64_t by_clock = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
     /*
-     * The revision of a recently restored or promoted source is close to the clock's. The usual
-     * margin would put its standby hours ahead of the clock, and a later restore of an older backup
-     * would then continue at a lower revision.
+     * A restore or a promotion derives the cluster's revision from the current time (by_clock). If
+     * the source's revision is close to by_clock, the usual floor would put the standby hours ahead
+     * of the clock. Restoring a backup later would then move the revision backward. Use a smaller
+     * margin in that case.
      */
     const bool must_follow_clock =
         sink->is_mirror && floor > by_clock && source_revision < by_clock + FLOOR_STEP;
@@ -55,7 +56,10 @@ static int send_request(struct copy_sink *sink, struct v3_import_request request
     mirror.position =
         (struct v3_span){position, ms_standby_position_encode(&sink->position, position)};
     request.mirror = &mirror;
-    /* A repeated request could arrive after a later one, and move the position backward. */
+    /*
+     * Never retry this request. A duplicate could arrive after a later request, and move the
+     * standby's position backward.
+     */
     return client_invoke(sink->client, CLIENT_ONCE, V3_CALL_MIRROR, &request, err);
 }
 
@@ -101,7 +105,10 @@ bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, 
     size_t size_bytes = sink->pending_bytes;
 
     for (size_t i = 0; i < count; i++) {
-        /* A key that is created again needs its own write, so that its version starts over. */
+        /*
+         * A key that is deleted and then created again needs two separate writes, so that its
+         * version starts over.
+         */
         if (json_object_getn(sink->deleted, changes[i].key.data, changes[i].key.len_bytes) !=
             NULL) {
             return false;
@@ -182,8 +189,9 @@ static size_t count_fitting(const struct v3_key_value *kvs, size_t count)
 }
 
 /*
- * Writes sorted keys. Uses smaller requests if the target rejects one as too large. A standby
- * stages the keys of all requests except the last.
+ * Writes sorted keys. Uses smaller requests if the target rejects one as too large. If a standby
+ * needs several requests, it stores their keys until the last request arrives, and then applies all
+ * of them atomically.
  */
 static int write_keys(struct copy_sink *sink, struct v3_key_value *kvs, size_t count,
                       struct ms_err *err)

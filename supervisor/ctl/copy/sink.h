@@ -29,8 +29,8 @@ struct copy_sink {
 #define COPY_SINK_LAG_UNKNOWN UINT64_MAX
 
 /*
- * Notes that the source has reached a revision. From the next write on, the target's revisions are
- * higher, normally by at least a billion.
+ * Records that the source has reached source_revision. From the next write on, the target's
+ * revisions are higher than source_revision, normally by at least a billion.
  */
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
 
@@ -47,17 +47,18 @@ int copy_sink_report(struct copy_sink *sink, uint64_t lag_ms, struct ms_err *err
 bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
 
 /*
- * Adds a copy of a change to the pending changes. If other changes are pending, copy_sink_fits()
- * must have been true for the group that the new one belongs to.
+ * Appends a copy of `change` to the pending changes. Unless no changes are pending, the caller must
+ * first check with copy_sink_fits() that this change and any others to be written with it fit.
  */
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*
- * Writes the last pending change of each key. In a standby, the write is always atomic. In another
- * target, it is atomic only if it fits in one request. Returns MS_ENOENT if the target lacks a
- * lease, and MS_ERANGE if the changes exceed MS_STANDBY_STAGED_BYTES_MAX in a standby. If the
- * target cannot store a key, the error names that key. No changes are pending afterwards, even on
- * error.
+ * Writes the last pending change of each key. No changes are pending afterwards, even on error. In
+ * a standby, the write is always atomic. In another target, it is atomic only if it fits in one
+ * request. If the target cannot store a key, the error names that key.
+ *
+ *   MS_ENOENT  The target lacks the lease of a key.
+ *   MS_ERANGE  The target is a standby, and the changes exceed MS_STANDBY_STAGED_BYTES_MAX.
  */
 int copy_sink_flush(struct copy_sink *sink, struct ms_err *err);
 
@@ -72,8 +73,8 @@ int copy_sink_write_leases(struct copy_sink *sink, struct v3_import_lease *lease
                            struct ms_err *err);
 
 /*
- * Changes a user or a role. Returns MS_EEXIST if the change adds one that exists, and MS_ENOENT if
- * it needs one that does not exist.
+ * Changes a user or a role. Returns MS_EEXIST if the change adds a user or role that already
+ * exists, and MS_ENOENT if it refers to a user or role that does not exist.
  */
 int copy_sink_write_auth(struct copy_sink *sink, const struct ms_auth_change *change,
                          struct ms_err *err);

@@ -105,7 +105,10 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
     const int rc = client_call(source->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS,
                                json_object(), &status, err);
 
-    /* The result must also change when authentication is enabled. etcd's own revision does not. */
+    /*
+     * Add the "enabled" flag to the result, because etcd's auth revision does not change when
+     * authentication is enabled.
+     */
     *revision = 2 * message_get(status, "authRevision") + message_is(status, "enabled");
     json_decref(status);
     return rc == MS_EVERSION ? MS_OK : rc;

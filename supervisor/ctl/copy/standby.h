@@ -15,9 +15,10 @@ struct copy_standby {
 };
 
 /*
- * Sends a batch without keys or leases, and stores the resulting standby state in *out. The batch's
- * mirror action must be one that returns the state. Returns MS_EVERSION if the cluster cannot be a
- * standby, and MS_EPEER if the epoch or the role does not allow the action.
+ * Sends an import request that has no keys or leases, and stores the resulting standby state in
+ * *out. request->mirror.action must be an action that returns that state. Returns MS_EVERSION if
+ * the cluster cannot be a standby, and MS_EPEER if the cluster's standby epoch or role does not
+ * allow the action.
  */
 int copy_standby_call(struct client *client, const struct ms_import *request,
                       struct copy_standby *out, struct ms_err *err);

@@ -99,7 +99,7 @@ static struct ms_auth_change change_of(enum ms_auth_action action, const char *n
     return (struct ms_auth_change){.action = action, .name = auth_bytes(bytes_of(name))};
 }
 
-/* Removals are skipped if their object is already gone. */
+/* Applies a change that removes something. Succeeds if the object is already gone. */
 static int remove_one(struct copy_users *users, const struct ms_auth_change *change,
                       struct ms_err *err)
 {
@@ -129,12 +129,15 @@ static void warn_kept(const struct copy_users *users, const char *kind, const ch
 #define NOT_DELETED  "is not in the source but stays in the target"
 #define NAME_IS_USED "the target has it already; use --replace to overwrite it"
 
-/* The names that were copied before the current pass over the source's users and roles. */
+/*
+ * State of one pass over the source's users and roles. old_users and old_roles hold the names that
+ * earlier passes copied.
+ */
 struct pass {
     struct copy_users *users;
     json_t *old_users;
     json_t *old_roles;
-    json_t *grants; /* The set of the grant_id() of everything that the source grants. */
+    json_t *grants; /* The source's grants, as a set of grant_id() strings. */
 };
 
 /* Returns true if a user or role of the target may be overwritten or deleted. */
@@ -143,7 +146,10 @@ static bool may_change(const struct pass *pass, const json_t *old_names, const c
     return pass->users->may_replace || json_object_get(old_names, name) != NULL;
 }
 
-/* Returns a new text that identifies a role of a user, or a key range of a role. */
+/*
+ * Returns a new JSON string that identifies a grant: either a role granted to a user, or a key
+ * range granted to a role.
+ */
 static json_t *grant_id(const struct ms_auth_change *change)
 {
     const bool is_role =
@@ -164,8 +170,8 @@ static json_t *grant_id(const struct ms_auth_change *change)
 }
 
 /*
- * Revokes a role or a permission. Keeps one that the source also grants, because a client may be
- * using it.
+ * Revokes a role or a permission in the target. Does nothing if the source has the same grant,
+ * because a client may be using it.
  */
 static int revoke_grant(const struct pass *pass, const struct ms_auth_change *change,
                         struct ms_err *err)
@@ -231,7 +237,10 @@ static bool has_root_role(const json_t *roles)
     return false;
 }
 
-/* Returns the reason why the import depends on a user of the target, or NULL if it does not. */
+/*
+ * If this command may be logged in to the target as the user `name` and needs that user's root
+ * role, returns an explanation for a warning. Otherwise returns NULL.
+ */
 static const char *login_reason(const struct pass *pass, const char *name, const json_t *roles)
 {
     const char *login = pass->users->sink->client->options.user;
@@ -259,8 +268,10 @@ static int get_user(struct copy_users *users, const char *name, json_t **user, s
 }
 
 /*
- * Gives an existing user a password, and removes the roles that the source's user lacks. The
- * command's own user keeps its password. That user and a required root user keep the root role.
+ * Sets the password of an existing user in the target, and revokes the roles that the user does not
+ * have in the source. To avoid a lockout, the user that this command is logged in as keeps its
+ * password and the root role. While authentication is enabled, the user root also keeps the root
+ * role.
  */
 static int reset_user(const struct pass *pass, const char *name, struct ms_auth_bytes hash,
                       struct ms_err *err)
@@ -308,7 +319,10 @@ static int add_user(const struct pass *pass, const char *name, const struct ms_a
     return rc;
 }
 
-/* Also copies the change's name to `name`, which must hold MS_AUTH_NAME_BYTES_MAX + 1 bytes. */
+/*
+ * Decodes a change, and copies its user or role name to `name`, which must hold
+ * MS_AUTH_NAME_BYTES_MAX + 1 bytes.
+ */
 static int decode_change(struct bytes encoded, struct ms_auth_change *change, char *name,
                          struct ms_err *err)
 {
@@ -469,8 +483,8 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     }
     if (rc != MS_OK) {
         /*
-         * Keep the old names, because another pass may follow. If an update below fails, that pass
-         * warns about the names that were lost.
+         * This pass failed, so keep the names that earlier passes copied for the next attempt. If
+         * json_object_update() fails, that attempt warns about the names that were lost.
          */
         (void)json_object_update(users->user_names, pass.old_users);
         (void)json_object_update(users->role_names, pass.old_roles);

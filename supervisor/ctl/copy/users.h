@@ -10,7 +10,7 @@
 #include "supervisor/ctl/copy/sink.h"
 #include "supervisor/ctl/copy/source.h"
 
-/* To initialize this struct, set the fields before the blank line and zero the others. */
+/* To initialize this struct, set the fields from `source` to `ctx`, and zero the others. */
 struct copy_users {
     const struct copy_source *source;
     struct copy_sink *sink;
@@ -37,8 +37,9 @@ struct copy_users {
 
 /*
  * Makes the target's users and roles equal to the source's. Does nothing if they have not changed
- * since the last call. Without may_replace, keeps the users and roles that it did not create. Never
- * locks the import or root out of the target. Warns about every difference that it leaves in place.
+ * since the last call. Unless may_replace is set, changes only the users and roles that this module
+ * created. Never takes away the access of root or of this command's own user. Warns about every
+ * difference that remains.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
 
