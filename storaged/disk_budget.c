@@ -56,10 +56,9 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
  * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
  * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * The estimate is the engine's size minus the size of the compacted history. RocksDB may already
- * have reclaimed some of that history by itself. That part is then subtracted although the engine's
- * size no longer includes it, which makes the estimate too low. needed_bytes therefore keeps the
- * highest estimate seen.
+ * The estimate is the engine's size minus the size of the compacted history. If RocksDB has already
+ * reclaimed some of that history by itself, the estimate is too low. needed_bytes therefore keeps
+ * the highest estimate since the last manual compaction finished.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -134,8 +133,8 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 /*
  * Returns the disk space that the Raft log must leave free for snapshots or for the on-disk engine.
  *
- * While a snapshot is being written, the result covers the rest of that snapshot and also the next
- * snapshot. The next snapshot can reuse the space that is freed when the current one completes.
+ * While a snapshot is being written, the result covers its unwritten part plus the next snapshot,
+ * minus the space that is freed when the current snapshot completes.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -268,10 +267,9 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
         bytes += budget->pending.log_bytes;
     } else if (applier_meta(budget->options.applier)->applied <= budget->growth.since) {
         /*
-         * Do not pause writes, because the log has nothing to compact and the pause could last
-         * forever. Only a log compaction would end the pause, and that compaction needs a newly
-         * applied entry. But committing a new entry can require the very log writes that are
-         * paused.
+         * Do not pause writes while the log has nothing to compact, because the pause could
+         * deadlock. Only a log compaction ends the pause. That compaction needs a newly committed
+         * entry, and committing an entry can require the paused writes.
          */
         return false;
     }

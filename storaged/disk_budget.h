@@ -23,8 +23,8 @@
  * A snapshot or flush is due when the Raft log has grown by DISK_BUDGET_LOG_FACTOR times the size
  * of the last snapshot.
  *
- * This threshold normally has a minimum of DISK_BUDGET_LOG_BYTES. Without that minimum, small
- * writes would cause frequent snapshots, because they are padded on disk.
+ * This threshold is normally at least DISK_BUDGET_LOG_BYTES. Small writes are padded on disk, so
+ * they would otherwise cause frequent snapshots.
  *
  * On a nearly full disk, the threshold drops to half of the available space, but never below
  * DISK_BUDGET_LOG_BYTES_MIN.
@@ -67,15 +67,13 @@
  */
 #define DISK_BUDGET_COMPACTION_SHARE 16
 /*
- * A manual RocksDB compaction is due when MVCC history that was logically compacted still takes up
- * at least this many bytes on disk. That history must also make up at least half of the engine's
- * size.
+ * A manual RocksDB compaction is due when compacted MVCC history still occupies at least this many
+ * bytes on disk, and at least half of the engine's size.
  */
 #define DISK_BUDGET_WASTE_BYTES (UINT64_C(48) << 20)
 /*
- * Factor between the disk usage at which space-freeing work is due and the usage at which it is
- * overdue. Such work is a snapshot, a flush or a manual RocksDB compaction. While the work is
- * overdue, writes are paused (a write stall).
+ * A snapshot, flush or manual RocksDB compaction is overdue when disk usage reaches this multiple
+ * of the threshold at which it became due. Writes are then paused (a write stall).
  */
 #define DISK_BUDGET_OVERDUE_FACTOR 2
 /*
@@ -191,8 +189,8 @@ struct disk_budget {
     uint64_t net_growth_peak;
     bool compacting; /* true while a manual compaction is running */
     /*
-     * the running total of bytes removed by history compaction, as recorded when the last completed
-     * manual RocksDB compaction was started
+     * total bytes that history compaction had removed at the start of the last manual RocksDB
+     * compaction that has finished
      */
     uint64_t dropped_at_finished_compaction;
     /*

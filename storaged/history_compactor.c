@@ -60,8 +60,8 @@ static void propose(struct history_compactor *compactor, const struct retention_
     }
     compactor->proposed_revision = decision.revision;
     /*
-     * Reset the recorded size, so that the history appears to have grown quickly. Once this
-     * compaction is applied, the check for the next one then does not wait for the usual interval.
+     * Check for the next compaction as soon as this one is applied, without the usual interval. A
+     * recorded size of 0 has that effect, because the history then appears to have grown quickly.
      */
     compactor->bytes_at_decision = 0;
     compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);
@@ -81,8 +81,8 @@ void history_compactor_run(struct history_compactor *compactor, bool is_full, st
     struct ms_raft_status status;
 
     /*
-     * Check whether a compaction is due only once per interval, unless the history has grown
-     * quickly. Large values can push the history over its limit within one interval.
+     * Decide about a compaction at most once per interval. Decide sooner if the history has grown
+     * quickly, because large values can push it over its limit within one interval.
      */
     if (now.ns < compactor->decide_at.ns &&
         input.size->bytes < compactor->bytes_at_decision + HISTORY_SIZE_BUCKET_BYTES) {

@@ -26,8 +26,9 @@ static int check_disk_space(const struct store_node *node, struct ms_err *err)
     engine_stats(node->parts.engine, &stats);
     free_bytes = snapshot_files_free_bytes(node->parts.files);
     /*
-     * A snapshot is about as large as the engine's files. If the engine is full, writes are already
-     * rejected, and the snapshot may use half of the remaining space.
+     * Require space for the snapshot, which is about as large as the engine's files, plus the
+     * engine's reserve. If the reserve is already used up, writes are rejected anyway. In that
+     * case, require twice the snapshot's size instead.
      */
     needed_bytes = stats.used_bytes + (free_bytes < stats.reserve_bytes + stats.scratch_bytes
                                            ? stats.used_bytes

@@ -355,9 +355,9 @@ static void act_on_decision(struct store_node *node)
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
             /*
-             * Keep the is_copy mark until this member has reported its hash and its alarm is
-             * cleared. The mark says that the member was repaired from another member's snapshot.
-             * The hash of such a copy does not count as independent evidence of the correct state.
+             * This member's hash is correct, but the member still has to report it to clear its
+             * alarm. Until then, keep the is_copy mark. The mark says that the state came from
+             * another member's snapshot, so its hash is not independent evidence.
              */
             return;
         }
@@ -373,9 +373,8 @@ static void act_on_decision(struct store_node *node)
     } else if (decision->agreeing > 1) {
         /*
          * Start a repair, because at least two members agree on a hash that differs from this
-         * member's hash. Disagreement with only one member would not show which state is wrong. For
-         * example, a learner that disagrees with the only voter gets a CORRUPT alarm but is not
-         * repaired.
+         * member's hash. One differing hash alone would not show which state is wrong. For example,
+         * a learner that disagrees with the only voter gets a CORRUPT alarm but is not repaired.
          */
         check->done.is_handled = true;
         ms_log(MS_LOG_ERROR,

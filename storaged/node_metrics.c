@@ -40,7 +40,10 @@ void node_metrics_publish_store(struct store_node *node)
     if (metrics == NULL) {
         return;
     }
-    /* The supervisor expects this gauge to be at least as recent as the applied index. */
+    /*
+     * Set this gauge before the applied index below. The supervisor relies on this gauge being at
+     * least as recent as that index.
+     */
     ms_metrics_set(metrics, MS_METRIC_AUTH_ENABLED, apply_auth(node->parts.apply)->is_enabled);
     publish_standby(metrics, apply_standby(node->parts.apply));
     ms_metrics_set(metrics, MS_METRIC_STORE_APPLIED, meta->applied);

@@ -23,8 +23,8 @@
 #define RETRY_MS    500 /* Time after which a proposed alarm is considered lost. */
 
 /*
- * Returns true while old entries are being applied after startup. The size is then that of an
- * earlier state, which may have exceeded the quota, and must not raise the alarm again.
+ * Returns true while storaged is replaying old entries after startup. The NOSPACE alarm must not be
+ * raised during replay, because the database size reflects an earlier state.
  */
 static bool is_replaying(struct store_node *node)
 {
@@ -58,7 +58,10 @@ static void publish(struct store_node *node, uint64_t size_bytes)
     if (quota_bytes == 0) {
         struct engine_stats stats;
 
-        /* Report the size at which the engine would be full, so that etcd's alerts still work. */
+        /*
+         * No quota is configured. Publish the database size at which the engine would be full as
+         * the quota, so that alerting rules written for etcd still work.
+         */
         engine_stats(node->parts.engine, &stats);
         quota_bytes = size_bytes + stats.limit_bytes - MIN(stats.used_bytes, stats.limit_bytes);
     }
@@ -67,7 +70,10 @@ static void publish(struct store_node *node, uint64_t size_bytes)
     ms_metrics_set(node->options.metrics, MS_METRIC_QUOTA_BYTES, quota_bytes);
 }
 
-/* Proposes the alarm, unless entries that are already committed may raise it or free space. */
+/*
+ * Proposes the NOSPACE alarm. First waits until the entries that are already committed have been
+ * applied, because one of them may raise the alarm or free space.
+ */
 static void propose_alarm(struct store_node *node, struct ms_instant now)
 {
     const struct ms_internal_proposal proposal = {.may_forward = 1};

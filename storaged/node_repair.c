@@ -124,8 +124,8 @@ void node_repair_collect(struct store_node *node)
  * applied index. A snapshot with a lower index could be mistaken for one of this member's own
  * snapshots.
  *
- * Also requests a state check. The check adds an entry to the log. Without that entry, an idle
- * leader would not get past this member's applied index.
+ * Also requests a state check, only because that adds an entry to the log. In an idle cluster, the
+ * leader could otherwise never create a snapshot with a higher index.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -223,10 +223,10 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /*
  * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
  *
- * A CORRUPT alarm does not prevent sending if this member has already been repaired, or if the
- * state check (a comparison of the members' state hashes) could not decide which state is correct.
- * In these two cases, only another state check can clear the alarm. Sending must stay possible,
- * because a lagging member may need a snapshot before it can take part in that check.
+ * A member is not known to be wrong if it has already been repaired, or if the last comparison of
+ * state hashes (state check) was inconclusive. It may then send snapshots despite a CORRUPT alarm.
+ * Only another state check can clear that alarm, and a lagging member may need a snapshot before it
+ * can take part in the check.
  *
  * The snapshot cannot bias that check, because the hash of a member that has just received a
  * snapshot does not count as evidence (see apply/state_check.h).

@@ -194,9 +194,9 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. If the whole node is starting, a disk error is fatal,
- * and the operator must act. If only storaged is being restarted, a disk error leads to another
- * restart.
+ * Returns the exit code for a failed startup. A disk error is fatal if the whole node is starting,
+ * and the operator must then act. If only storaged was being restarted, the exit code asks the
+ * supervisor for another restart.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {

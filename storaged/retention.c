@@ -82,7 +82,10 @@ static uint64_t forced_revision(const struct retention_input *input)
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input)
 {
-    /* `--history 1` keeps only the current revision, so that age alone decides, as in etcd. */
+    /*
+     * Number of recent revisions to keep regardless of age. `--history 1` keeps no old revisions in
+     * this way, so only their age decides when they are compacted, as in etcd.
+     */
     const uint64_t revisions = input->config->history > 1 ? input->config->history : 0;
     const uint64_t slack = revisions > 0 ? revisions / 10 + 1 : 0;
     uint64_t expired;

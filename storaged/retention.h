@@ -5,9 +5,9 @@
  * --history-retention, it is not among the last --history revisions, and no reader on any member
  * still needs it.
  *
- * When space is low, enough history to end the shortage is compacted regardless of these
- * conditions. Some additional history is then compacted as well, so that the next compaction is not
- * due immediately. That additional part includes only history that no reader needs.
+ * When space is low, these conditions are ignored, and enough history is compacted to end the
+ * shortage. To postpone the next compaction, some more history is removed too, but only if no
+ * reader needs it.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.

@@ -28,8 +28,9 @@ struct session_chunk {
  * One client's session, which stores the outcomes of the client's operations in numbered groups
  * called chunks. The watermark is the lowest sequence number whose outcome is kept.
  *
- * The lowest chunk number is watermark / SESSIONS_CHUNK. The chunk numbers in use span fewer than
- * SESSIONS_CHUNKS_MAX values, so two chunks never map to the same element of the `chunks` array.
+ * The lowest chunk number in use is watermark / SESSIONS_CHUNK. The chunk numbers in use span fewer
+ * than SESSIONS_CHUNKS_MAX values, so two chunks never map to the same element of the `chunks`
+ * array.
  *
  * The watermark and last_index are saved as part of every stored chunk. A session always has at
  * least one stored chunk. When the session is loaded, both values come from the most recently

@@ -1,10 +1,12 @@
 /*
- * Keeps the state of a standby (common/kv/standby.h), applies the mirror's actions of
- * MS_COMMAND_IMPORT to it, and rejects the writes of clients.
+ * Maintains the state of a standby cluster (common/kv/standby.h). A mirror copies another cluster's
+ * data to the standby with MS_COMMAND_IMPORT commands. This file applies those commands and rejects
+ * writes by clients.
  *
- * Keys that must become visible together but do not fit in one log entry are staged. Each part is
- * stored as a metadata record, whose name is ENGINE_RECORD_STAGED and the big-endian number of the
- * part. The value is the body of the command. The last part writes all keys in one revision.
+ * Keys that must become visible together but do not fit in one log entry are split into parts,
+ * which are staged: each part's command body is stored as a metadata record. The record's name is
+ * ENGINE_RECORD_STAGED followed by the big-endian part number. The last part writes all keys in one
+ * revision.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -109,7 +111,10 @@ static int read_part(const struct apply_step *step, uint32_t number, struct part
                : rc;
 }
 
-/* A key may change only once in a revision, so the keys must ascend across all parts. */
+/*
+ * Rejects a part of a multi-part write unless its first key is greater than the last key of the
+ * previous part. All parts are written in one revision, in which a key may change only once.
+ */
 static int check_order(struct apply_step *step, struct ms_import import)
 {
     const struct ms_kv first = ms_import_next_key(&import);
@@ -247,8 +252,8 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
     }
     if (mirror->action == MS_MIRROR_WRITE && mirror->part > 0) {
         /*
-         * A staged key needs two operations, as in a range deletion. Only a key with a lease needs
-         * more.
+         * Reserve two engine operations for each staged key, as a range deletion does for each
+         * deleted key. A key with a lease needs more, so double the estimate if any lease exists.
          */
         const size_t factor = lease_table_count(step->apply->lease_table) > 0 ? 2 : 1;
 
@@ -364,7 +369,10 @@ static int write_batch(struct apply_step *step, const struct ms_import *import)
 {
     struct ms_standby *standby = &step->apply->standby;
 
-    /* Leases are written before the keys that need them, so they do not move the position. */
+    /*
+     * Advance the standby's replication position only for a batch without leases. The mirror sends
+     * leases ahead of the keys that use them.
+     */
     if (import->lease_count == 0) {
         standby->position = import->mirror.position;
         if (import->mirror.time_ms != 0) {
@@ -425,8 +433,8 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
         return return_state(step);
     }
     /*
-     * An action that does not continue the staged parts discards them. No action can therefore end
-     * a lease that a staged key still refers to.
+     * Discard the staged parts of a multi-part write unless this action continues that write. This
+     * ensures that no action can end a lease that a staged key still refers to.
      */
     rc = import->mirror.part == 0 ? discard_staged(step) : MS_OK;
     if (rc == MS_OK) {

@@ -4,9 +4,9 @@
  *
  * Members report their hashes in log entries, so all reach the same decision at the same index. The
  * decision is conclusive if all voters report the same hash, or if the voters that report it
- * outnumber all other voters. When the voters disagree, a voter that recently received its state as
- * a snapshot (a copy) does not count in favor of its hash. Such a voter only repeats the hash of
- * the snapshot's sender.
+ * outnumber all other voters. A voter that recently received its state as a snapshot only repeats
+ * the sender's hash. If the voters disagree, its report is therefore not counted in support of that
+ * hash.
  *
  * Two kinds of CORRUPT alarm can follow:
  *
@@ -73,9 +73,9 @@ void state_check_disarm(struct state_check *check, node_id id);
  * Returns true if the member's state is suspected to be corrupt. A member is normally suspect if it
  * has a CORRUPT alarm.
  *
- * The exception is a member that has replaced its state with another member's snapshot and has
- * reported this (MS_CHECK_COPY). Despite its alarm, that member is presumed to be repaired. This
- * lasts until the current comparison of the members' state hashes is conclusive.
+ * The exception is a member that has reported (MS_CHECK_COPY) that it replaced its state with
+ * another member's snapshot. That member is presumed to be repaired, despite its alarm, until the
+ * current comparison of state hashes is conclusive.
  */
 bool state_check_is_suspect(const struct state_check *check, node_id id);
 

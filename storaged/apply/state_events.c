@@ -27,7 +27,10 @@ void apply_events_on_conf(struct apply *apply, raft_index index, const struct ms
     for (uint32_t i = 0; i < conf->member_count; i++) {
         is_member = is_member || conf->members[i].id == apply->events_self;
     }
-    /* A new member also applies the entries that were written long before it was added. */
+    /*
+     * Record events only for entries after the one that added this member. A new member also
+     * applies older entries, which describe changes from before it joined.
+     */
     if (!is_member) {
         apply->events_after = UINT64_MAX;
     } else if (apply->events_after == UINT64_MAX) {

@@ -5,9 +5,8 @@
  * a key's versions at or below the compact revision, only the newest is hashed, and only if it is
  * not a tombstone.
  *
- * The export first lists each key with its revisions. From that list, this module notes which
- * versions are compacted. The export then lists the changes, and this module skips each change that
- * created a compacted version.
+ * The export lists each key's revisions before it lists the changes. This module uses the revision
+ * lists to find the compacted versions, and then skips the changes that created them.
  */
 #include "storaged/engine/state_hash.h"
 

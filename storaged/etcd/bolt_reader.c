@@ -18,12 +18,16 @@
 #define PAGE_BYTES_MIN 512
 #define PAGE_BYTES_MAX 65536
 
-/* A branch page has at least two children, so no real tree is this deep. */
+/*
+ * Maximum depth of a B+ tree. Each branch page has at least two children, so a valid tree cannot
+ * reach this depth.
+ */
 #define DEPTH_MAX 40
 
 /*
- * At most this many bytes of a page and its overflow pages are read at once, which is enough for
- * the longest array of elements. Items that end beyond this offset are read one at a time.
+ * Maximum size of a node's head: the first part of a page and its overflow pages, which is loaded
+ * with one read. The head always includes the whole array of elements. Keys and values that extend
+ * beyond the head are read one at a time.
  */
 #define HEAD_BYTES_MAX (BOLT_PAGE_HEADER_BYTES + UINT16_MAX * BOLT_ELEMENT_BYTES)
 

@@ -25,10 +25,16 @@
  */
 #define LEAF_BYTES (16 * BOLT_PAGE_BYTES)
 
-/* bbolt panics when it deletes keys below a branch page that has fewer children than this. */
+/*
+ * Minimum number of children of a branch page. With fewer, bbolt panics when it deletes keys below
+ * that page.
+ */
 #define CHILDREN_MIN 2
 
-/* A full branch page has more than 12 children, so no file can need more levels. */
+/*
+ * Maximum height of a B+ tree. A full branch page has more than 12 children, so this is enough for
+ * any file.
+ */
 #define LEVELS_MAX 16
 
 struct element {
@@ -213,8 +219,9 @@ static int move_to_page(struct bolt_writer *writer, struct node *node, size_t co
 }
 
 /*
- * Writes the whole node, and then each branch above it that has become too large for a page. Such a
- * branch keeps CHILDREN_MIN elements, because they might be the last ones on their level.
+ * Writes the node as a page. Then, going up the tree, writes a page for each branch node that has
+ * outgrown the page size. Such a branch holds back its last CHILDREN_MIN elements, so that the next
+ * page on its level has enough children even if no more elements follow.
  */
 static int flush(struct bolt_writer *writer, struct node *node, struct ms_err *err)
 {

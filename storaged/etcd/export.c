@@ -1,7 +1,8 @@
 /*
- * A snapshot lists its metadata records first, and its changes last, in the order of their
- * revisions. That is also the order of etcd's bucket `key`, so leases and changes are converted as
- * they are read. Only the users and roles are collected in memory, because they must be sorted.
+ * Converts a metastore snapshot to an etcd database while reading it. The snapshot lists its
+ * changes in revision order, which is also the order of etcd's bucket `key`. Changes and leases are
+ * therefore written as they are read. Only the users and roles are collected in memory, because
+ * they must be sorted.
  */
 #include "storaged/etcd/export.h"
 
@@ -120,9 +121,10 @@ static int put_lease(struct exporter *exporter, const struct lease *lease, struc
     add_number(&exporter->message, ETCD_LEASE_ID, lease->node.id);
     add_number(&exporter->message, ETCD_LEASE_TTL, lease->ttl_s);
     /*
-     * Unless its lease checkpoints are enabled, etcd never clears a remaining TTL. Each renewal
-     * would then extend the lease by less than its TTL, and the lease could expire early. Store the
-     * remaining TTL only for the lease of a REST key with a TTL, which clients do not renew.
+     * Store the remaining TTL only for the lease of a REST key with a TTL, because clients do not
+     * renew such a lease. A lease that is renewed could expire early: unless lease checkpoints are
+     * enabled, etcd keeps using the stored remaining TTL for every renewal, instead of the full
+     * TTL.
      */
     if (lease->is_key_owned) {
         add_number(&exporter->message, ETCD_LEASE_REMAINING_TTL, lease->remaining_s);
@@ -173,7 +175,9 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
     return put_message(exporter, key, ETCD_REVISION_BYTES, err);
 }
 
-/* etcd stores no index by key, so the snapshot's lists of revisions are not needed. */
+/*
+ * Ignores a key's list of revisions. etcd's database has no index by key, so it needs no such list.
+ */
 static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
                   size_t count, struct ms_err *err)
 {
@@ -187,9 +191,10 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
 }
 
 /*
- * Completes the bucket `key`. etcd's tools take the store's revision from the last entry of this
- * bucket. After a revision bump or a compacted delete, no change has that revision. A tombstone for
- * the empty key is then written at that revision. No client can read or watch the empty key.
+ * Completes the bucket `key`, making sure that its last entry has the store's current revision.
+ * etcd's tools read the revision from that entry. After a revision bump or a compacted delete, the
+ * last change has a lower revision, so this function appends a tombstone for the empty key. No
+ * client can read or watch the empty key.
  */
 static int end_keys(struct exporter *exporter, struct ms_err *err)
 {
@@ -225,8 +230,9 @@ static void note_argon2_user(struct etcd_export_summary *summary, struct ms_auth
 }
 
 /*
- * An Argon2id hash is stored unchanged. etcd rejects every password for such a user until the
- * password is changed, and a restore into metastore keeps the password.
+ * Encodes a user as etcd's User message. An Argon2id password hash is copied unchanged, although
+ * etcd cannot verify it. The user cannot log in to etcd until the password is changed, but the old
+ * password works again if the file is restored into metastore.
  */
 static void encode_user(struct exporter *exporter, const struct ms_auth_change *user)
 {

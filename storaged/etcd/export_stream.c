@@ -1,6 +1,7 @@
 /*
- * The buffer is a ring with one producer and one consumer. It has no lock, because the thread has a
- * low priority and could keep the owner waiting for that lock.
+ * Passes the converted snapshot from the conversion thread to the reading thread (the owner)
+ * through a ring buffer. The ring has no lock, because the conversion thread has a low priority and
+ * could block the owner for a long time while holding a lock.
  */
 #include "storaged/etcd/export_stream.h"
 

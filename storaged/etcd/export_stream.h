@@ -43,8 +43,8 @@ void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd)
 void export_stream_cancel(struct export_stream *stream);
 
 /*
- * Resets the descriptors. If a conversion has failed, returns its error once. The error of a
- * canceled conversion is MS_EAGAIN.
+ * Clears the readiness of the descriptors from export_stream_fds(). If a conversion has failed,
+ * returns its error once. A canceled conversion fails with MS_EAGAIN.
  */
 int export_stream_collect(struct export_stream *stream, struct ms_err *err);
 

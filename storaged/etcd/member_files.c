@@ -57,7 +57,9 @@ static bool find_member(const char *database, struct etcd_member_files *out)
 /* Returns the path of the database relative to the directory `dir`, or NULL. */
 static const char *find_database(const char *dir)
 {
-    /* A directory that has been converted in place belongs to metastore. */
+    /*
+     * A file named `identity` marks a directory that was already converted to metastore in place.
+     */
     if (exists(dir, "/identity")) {
         return NULL;
     }

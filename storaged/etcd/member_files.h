@@ -14,8 +14,9 @@
 #include "common/err.h"
 
 struct etcd_member_files {
-    bool is_dir;             /* true if the given path is a directory */
-    char database[PATH_MAX]; /* the database or snapshot; in a directory, it may not exist */
+    bool is_dir; /* true if the given path is a directory */
+    /* path of the database or snapshot file; if is_dir is true, that file might not exist */
+    char database[PATH_MAX];
     char snap_dir[PATH_MAX]; /* "" if the source is a lone database file */
     char wal_dir[PATH_MAX];  /* "" if the source is a lone database file */
 };

@@ -16,7 +16,10 @@ struct etcd_bytes {
     size_t len_bytes;
 };
 
-/* One field of a message. The value that does not match the field's wire type is 0 or empty. */
+/*
+ * One field of a protobuf message. Depending on the wire type, either `integer` or `bytes` holds
+ * the value, and the other is 0 or empty.
+ */
 struct proto_field {
     uint64_t number;
     uint64_t integer;

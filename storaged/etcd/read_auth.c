@@ -46,7 +46,10 @@ static int malformed(const struct reading *reading, struct ms_err *err)
                       reading->kind, reading->label);
 }
 
-/* The records are exported from the finished state, so these callbacks store nothing. */
+/*
+ * This callback stores nothing. etcd_auth_export() writes the auth records later, from the finished
+ * auth state.
+ */
 static int skip_put(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)
 {
     (void)ctx;
@@ -97,7 +100,10 @@ static unsigned granted_access(const struct ms_auth *state, const struct ms_auth
 {
     const struct ms_auth_rows rows = ms_auth_named(state, MS_AUTH_GRANT_PERMISSION, grant->name);
 
-    /* etcd sorts permissions by key, so only the last rows can have the same key. */
+    /*
+     * Search backward. etcd sorts a role's permissions by key, so any permission with the same key
+     * is among the last ones added.
+     */
     for (size_t i = rows.count; i > 0; i--) {
         const struct ms_auth_change *row = &rows.items[i - 1]->value;
         const int order = ms_auth_bytes_compare(row->argument, grant->argument);
@@ -126,7 +132,10 @@ static int add_permission(struct reading *reading, struct etcd_bytes role,
     }
     grant.argument = auth_bytes(fields[ETCD_PERMISSION_KEY].bytes);
     grant.range_end = auth_bytes(fields[ETCD_PERMISSION_RANGE_END].bytes);
-    /* Old versions of etcd accept a range that starts at the empty key. The first key is "\0". */
+    /*
+     * Old versions of etcd accept a range that starts at the empty key. Start such a range at "\0"
+     * instead, which is the lowest valid key.
+     */
     if (grant.argument.len_bytes == 0 && grant.range_end.len_bytes > 0) {
         grant.argument = (struct ms_auth_bytes){(const uint8_t *)"", 1};
     }

@@ -23,8 +23,8 @@
 #include "storaged/etcd/sorter.h"
 
 /*
- * The size of the history must be reported in revision order, but is computed in key order. It is
- * therefore added up in this many bins, each of which covers consecutive changes.
+ * Number of bins in which the size of the history is added up. Each bin covers a run of consecutive
+ * changes. The bins allow sizes that are computed in key order to be reported in revision order.
  */
 #define HISTORY_BINS 1024
 
@@ -53,7 +53,7 @@ struct etcd_keys {
     struct sorter *versions;    /* key -> struct version */
     struct sorter *attachments; /* name -> value of the record that attaches a key to a lease */
     uint64_t changes;           /* number of etcd's changes */
-    uint64_t change_bytes;      /* size of their keys and values */
+    uint64_t change_bytes;      /* total size of the keys and values in etcd's changes */
     uint8_t *dropped;           /* one bit per change, set if the change is left out */
     uint64_t orphans;           /* number of live keys whose lease does not exist */
     uint64_t repeated_at;       /* last revision that changes a key twice, or 0 */
@@ -171,7 +171,10 @@ static int export_attachment(void *ctx, struct etcd_bytes name, struct etcd_byte
 
 /* ---- etcd's changes ---- */
 
-/* Decodes the key of a change, which must follow the previous change of this scan. */
+/*
+ * Decodes the revision in the name of an item of etcd's bucket `key`, and stores it in
+ * keys->last_change. The revision must come after that of the previous item.
+ */
 static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struct ms_err *err)
 {
     const bool is_tombstone = name.len_bytes == ETCD_REVISION_BYTES + 1 &&
@@ -194,7 +197,10 @@ static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struc
                       last->revision);
 }
 
-/* Decodes one item of the bucket `key`. Sets out->kv.key_bytes to 0 if it changes no key. */
+/*
+ * Decodes one item of etcd's bucket `key`. Sets out->kv.key_bytes to 0 if the item does not
+ * describe a change that can be converted.
+ */
 static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct etcd_bytes message,
                          struct engine_change *out, struct ms_err *err)
 {
@@ -210,8 +216,9 @@ static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct 
                                   .tombstone = rev->tombstone};
     keys->done_bytes += name.len_bytes + message.len_bytes;
     /*
-     * `etcdutl snapshot restore --bump-revision` raises the revision with an empty item. The
-     * tombstone of a key that is too long can remain after the key was deleted and compacted.
+     * Skip two kinds of item. An empty item only raises the revision; it is written by `etcdutl
+     * snapshot restore --bump-revision`. A tombstone whose key is too long for metastore can be
+     * left over from a key that was deleted and compacted.
      */
     if (rc != MS_OK || message.len_bytes == 0 ||
         (out->tombstone && key.len_bytes > MS_KEY_BYTES_MAX)) {
@@ -308,7 +315,10 @@ static void set_current_key(struct etcd_keys *keys, struct etcd_bytes key)
     keys->key_bytes = key.len_bytes;
 }
 
-/* Adds a version of the current key to the history size, at the change `by` that ended it. */
+/*
+ * Adds the size of an obsolete version of the current key to the history size. The size is counted
+ * at the revision of `by`, the change that replaced or deleted the version.
+ */
 static void add_history(struct etcd_keys *keys, const struct version *version,
                         const struct version *by)
 {
@@ -340,7 +350,10 @@ static int add_live_key(struct etcd_keys *keys, struct ms_err *err)
                       (struct etcd_bytes){keys->key, keys->key_bytes}, err);
 }
 
-/* Classifies keys->last. `next` is the following version of the same key, or NULL. */
+/*
+ * Classifies the key version in keys->last as compacted, part of the history, or live. `next` is
+ * the following version of the same key, or NULL.
+ */
 static int classify(struct etcd_keys *keys, const struct version *next, struct ms_err *err)
 {
     const uint64_t compacted = keys->meta.compact_revision;
@@ -379,7 +392,10 @@ static int classify_version(void *ctx, struct etcd_bytes key, struct etcd_bytes 
     return rc;
 }
 
-/* Classifies all versions. May be repeated with a higher compact revision. */
+/*
+ * Classifies every key version as compacted, part of the history, or live. Can be called again with
+ * a higher compact revision.
+ */
 static int classify_all(struct etcd_keys *keys, struct ms_err *err)
 {
     int rc;
@@ -465,8 +481,9 @@ int etcd_keys_create(const struct etcd_keys_options *options, struct ms_store_me
         rc = classify_all(keys, err);
     }
     /*
-     * An etcd transaction can delete a range without an end and also put a key in that range. The
-     * engines store only one change per key and revision, so such a revision must be compacted.
+     * If a revision changes the same key twice, raise the compact revision to it, because
+     * metastore's engines store only one change per key and revision. etcd produces such a revision
+     * when a transaction deletes an open-ended range and also puts a key in that range.
      */
     if (rc == MS_OK && keys->repeated_at > keys->meta.compact_revision) {
         etcd_warn(options->events,

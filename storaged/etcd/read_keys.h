@@ -13,8 +13,8 @@
 #include "storaged/etcd/read_events.h"
 
 /*
- * The highest revision, version or log index that is accepted. The state machine stores revisions
- * in 56 bits, and they must be able to grow.
+ * The highest revision, key version or log index that is accepted from etcd. The state machine
+ * stores revisions in 56 bits, so this limit leaves them space to grow.
  */
 #define ETCD_NUMBER_MAX (UINT64_C(1) << 55)
 
@@ -47,8 +47,8 @@ size_t etcd_keys_lease_count(const struct etcd_keys *keys);
 
 /*
  * Writes the records of the leases and of the history size, then the keys, and then the changes.
- * The caller must have written all records with lower names. Returns the errors of
- * etcd_keys_create() or the sink's error.
+ * Metadata records must be written in name order, so the caller must first write any that sort
+ * before these. Returns the errors of etcd_keys_create() or the sink's error.
  */
 int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, struct ms_err *err);
 

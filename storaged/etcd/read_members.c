@@ -14,7 +14,8 @@
 
 struct listing {
     struct etcd_members *members;
-    size_t used_bytes; /* at least the size of the list once it has overflowed */
+    /* length of members->list; at least the size of that buffer if it has overflowed */
+    size_t used_bytes;
 };
 
 struct search {
@@ -36,7 +37,10 @@ static void add_pair(struct listing *listing, const char *name, const char *url)
 static int on_member(void *ctx, struct etcd_bytes id, struct etcd_bytes value, struct ms_err *err)
 {
     struct listing *listing = ctx;
-    /* The field "id" is unsigned, so it may not fit in an integer of jansson. */
+    /*
+     * Decode integers as reals, because the unsigned 64-bit field "id" can overflow jansson's
+     * signed integers.
+     */
     json_t *member =
         id.len_bytes <= ID_DIGITS_MAX && value.len_bytes <= RECORD_BYTES_MAX
             ? json_loadb((const char *)value.data, value.len_bytes, JSON_DECODE_INT_AS_REAL, NULL)

@@ -3,8 +3,8 @@
  *
  * A file is a sequence of frames, followed by zeros. A frame starts with a little-endian integer of
  * 8 bytes. Its low 56 bits are the length of a Record message, which follows. If its top bit is
- * set, the next three bits above the length are the number of padding bytes after the message. Each
- * record has the CRC-32C of its data and of the data of all earlier records.
+ * set, bits 56 to 58 hold the number of padding bytes after the message. Each record has the
+ * CRC-32C of its data and of the data of all earlier records.
  */
 #include "storaged/etcd/read_wal.h"
 
@@ -29,7 +29,10 @@
 #define SECTOR_BYTES       512
 #define CRC32C_POLYNOMIAL  UINT32_C(0x82f63b78)
 
-/* The keys of the v2 API have this prefix in requests. Other paths hold the membership. */
+/*
+ * Path prefix of user keys in the requests of etcd's v2 API. Requests for other paths update the
+ * cluster membership.
+ */
 #define V2_KEY_PREFIX "/1/"
 
 enum record_type {
@@ -91,15 +94,21 @@ struct wal_scan {
     raft_index commit;
     raft_index last_index;
     raft_index snapshot_index; /* last entry that a snapshot has replaced */
-    /* The following entries are after the consistent index. An index is 0 if there is none. */
-    raft_index first_possible; /* first entry that may have an effect */
-    raft_index last_possible;  /* upper bound on the last such entry */
-    raft_index first_certain;  /* first entry that certainly has an effect */
+    /*
+     * The next three fields describe the WAL entries after the database's consistent index. Each
+     * field is 0 if there is no matching entry.
+     */
+    raft_index first_possible; /* first entry that may change keys, leases, users or roles */
+    raft_index last_possible;  /* upper bound on the last entry that may change such data */
+    raft_index first_certain;  /* first entry that certainly changes such data */
 };
 
 /* ---- entries ---- */
 
-/* Returns true for the fields of InternalRaftRequest that change nothing that is converted. */
+/*
+ * Returns true if this field of etcd's InternalRaftRequest is a request that cannot change the
+ * keys, leases, users or roles.
+ */
 static bool is_harmless(uint64_t field)
 {
     static const uint16_t harmless[] = {
@@ -143,7 +152,10 @@ static bool is_v2_write(struct etcd_bytes request)
            memcmp(path->data, V2_KEY_PREFIX, strlen(V2_KEY_PREFIX)) == 0;
 }
 
-/* Examines the data of a normal entry. Only the requests of the v3 API have a header. */
+/*
+ * Determines whether the request in a normal log entry changes keys, leases, users or roles. A
+ * request without a header belongs to the v2 API.
+ */
 static enum effect examine_request(struct wal_scan *scan, struct etcd_bytes request)
 {
     struct etcd_bytes rest = request;
@@ -212,8 +224,9 @@ static raft_index find_missing(const struct wal_scan *scan)
         return scan->database->consistent_index + 1;
     }
     /*
-     * In etcd 3.4, the consistent index can be behind even after a graceful shutdown. However, such
-     * a shutdown applies all committed entries and writes them to the database.
+     * etcd 3.4 does not advance the consistent index for every entry, so the database can contain
+     * entries beyond that index. A graceful shutdown writes all committed entries to the database.
+     * After such a shutdown, report only a write that would certainly have advanced the index.
      */
     if (!scan->database->records_every_index && scan->was_closed &&
         scan->last_possible <= scan->commit) {
@@ -293,7 +306,10 @@ struct wal_file {
     uint64_t offset; /* start of the next frame */
 };
 
-/* As in etcd, a write counts as torn if, in any sector, all of the write's bytes are zero. */
+/*
+ * Returns true if a write is torn. As in etcd, this means that the write's bytes in at least one
+ * sector are all zero.
+ */
 static bool is_torn(struct etcd_bytes data, uint64_t offset)
 {
     static const uint8_t zeros[SECTOR_BYTES];
@@ -390,7 +406,10 @@ static int is_wal_file(const struct dirent *entry)
     return extension != NULL && strcmp(extension, ".wal") == 0;
 }
 
-/* While the WAL is open, etcd keeps the next file ready under one of two temporary names. */
+/*
+ * Returns true if etcd closed its WAL cleanly. While the WAL is open, etcd keeps a spare file named
+ * 0.tmp or 1.tmp in the WAL directory.
+ */
 static bool was_closed(const char *dir)
 {
     char path[PATH_MAX];

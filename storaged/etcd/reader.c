@@ -176,7 +176,10 @@ static int check_storage_version(struct etcd_bytes text, struct ms_err *err)
     return MS_OK;
 }
 
-/* Raises *number to the integer at the start of `value`, which must have len_bytes bytes. */
+/*
+ * Sets *number to the big-endian integer at the start of `value`, if that integer is greater.
+ * `value` must be exactly len_bytes long.
+ */
 static int raise_to(uint64_t *number, struct etcd_bytes value, size_t len_bytes, struct ms_err *err)
 {
     if (value.len_bytes != len_bytes || ms_be_get_u64(value.data) > ETCD_NUMBER_MAX) {
@@ -205,7 +208,10 @@ static int on_meta(void *ctx, struct etcd_bytes name, struct etcd_bytes value, s
     }
     if (etcd_bytes_equal(name, ETCD_META_TERM)) {
         reader->database.records_every_index = true;
-        /* A restore derives the new revision from the term by multiplying it. */
+        /*
+         * Reject a huge term. A restore multiplies the term by REVISION_BUMP_LONG_PER_TERM to
+         * compute the new revision, which must stay in range.
+         */
         if (value.len_bytes == sizeof(uint64_t) &&
             ms_be_get_u64(value.data) > ETCD_NUMBER_MAX / REVISION_BUMP_LONG_PER_TERM) {
             return ms_err_set(err, MS_ECORRUPT, 0, "the Raft term is too large");
@@ -286,7 +292,10 @@ static int check_wal_owner(const struct reader *reader, uint64_t member_id, stru
     return rc;
 }
 
-/* Checks that a database without a checksum has all of the member's data. */
+/*
+ * Checks a database that was taken from a member's directory, and so has no checksum, against that
+ * member's WAL for missing writes.
+ */
 static int check_member(struct reader *reader, struct ms_err *err)
 {
     const struct etcd_read_events *events = &reader->options->events;

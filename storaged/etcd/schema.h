@@ -28,8 +28,8 @@
  * memory when it starts.
  *
  * A snapshot is the bbolt file followed by ETCD_SNAPSHOT_SHA256_BYTES bytes, the SHA-256 of the
- * file. etcd's tools recognize the checksum by the remainder of the size modulo
- * ETCD_SNAPSHOT_ALIGN_BYTES.
+ * file. etcd's tools assume that the checksum is present if the total size modulo
+ * ETCD_SNAPSHOT_ALIGN_BYTES equals the size of a SHA-256.
  */
 #ifndef METASTORE_STORAGED_ETCD_SCHEMA_H
 #define METASTORE_STORAGED_ETCD_SCHEMA_H

@@ -65,8 +65,8 @@ struct log_thread_snapshot_done {
 /* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
     /*
-     * If true, pause writes. This field is ignored while the Raft log is low on disk space.
-     * waits_for_space then decides whether writes pause.
+     * If true, pause writes. While the Raft log is low on disk space, waits_for_space applies
+     * instead of this field.
      */
     bool stalls;
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */

@@ -58,7 +58,10 @@ struct memory_state_dir {
      * memory.
      */
     char fallback_path[STATE_DIR_PATH_BYTES];
-    /* Path of the owner file in fallback_path. It exists once the state has moved there. */
+    /*
+     * Path of the owner file in fallback_path. If this file exists, the state has moved from shared
+     * memory to the data directory.
+     */
     char fallback_owner[STATE_DIR_PATH_BYTES];
     /*
      * True if the previous storaged process crashed. The shutdown checkpoint is then not trusted,
@@ -277,7 +280,10 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
                           "not enough space in %s: only %" PRIu64 " bytes are available", parent,
                           available);
     }
-    /* On disk, the kernel can evict the file's pages, so the quota may exceed the cgroup's limit.
+    /*
+     * Cap the default memory limit at data_bytes_max, which is derived from the cgroup's limit.
+     * Skip the cap if the state is on disk and --quota-backend-bytes is set, because the kernel can
+     * evict the pages of a file on disk.
      */
     if (options->limit_bytes == 0 && options->data_bytes_max != 0 &&
         (dir->fallback_reason == NULL || options->wanted_bytes == 0) &&
@@ -402,10 +408,9 @@ static int memory_state_dir_checkpoint(const struct state_dir *base, struct engi
     memory_engine_file(engine, &source.fd, &source.len_bytes);
     engine_stats(engine, &stats);
     /*
-     * Skip the shutdown checkpoint if the engine's file was moved from shared memory to disk and is
-     * now mostly unused space. A checkpoint is a copy of the file, so the file would be just as
-     * large after the next start. Without a checkpoint, the next start rebuilds the state in a
-     * smaller file, which might fit in shared memory again.
+     * Skip the shutdown checkpoint if the engine's file has moved to disk and is now mostly unused.
+     * The next start then rebuilds the state in a smaller file, which might fit in shared memory
+     * again. Restoring a checkpoint would keep the file at its current size.
      */
     if (dir->fallback_reason != NULL && stats.used_bytes < source.len_bytes / 2) {
         return ms_err_set(err, MS_EAGAIN, 0, "most of the memory engine's file is unused");
@@ -561,9 +566,8 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * The disk needs space for the state, the Raft log and also a checkpoint file. To move the
-     * state to disk, storaged saves the state in that file at shutdown and then restores it from
-     * there.
+     * The move needs disk space for the state, the Raft log and a shutdown checkpoint. storaged
+     * moves the state by writing that checkpoint and restoring from it after a restart.
      */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;

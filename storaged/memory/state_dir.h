@@ -34,8 +34,9 @@ struct memory_state_dir_options {
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     /*
-     * The --quota-backend-bytes option, or 0. If limit_bytes is 0 and memory cannot hold this much,
-     * a new state is kept in node_dir, provided that the disk has more space.
+     * The --quota-backend-bytes option, or 0. If shared memory is too small for this quota and the
+     * disk has more space, a new state is created in node_dir. This applies only if limit_bytes is
+     * 0.
      */
     uint64_t wanted_bytes;
     /*

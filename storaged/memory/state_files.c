@@ -142,7 +142,10 @@ int state_files_share_lock(int dir_fd, const char *epoch_name, struct ms_err *er
     if (fstatat(dir_fd, private_path, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(st.st_mode)) {
         return MS_OK;
     }
-    /* If storaged dies before it creates the link, the state is incomplete and is rebuilt. */
+    /*
+     * Move the lock file, and leave a symbolic link in its place. If storaged dies between the two
+     * steps, the state is incomplete and is rebuilt.
+     */
     if ((mkdirat(dir_fd, MS_MEMDB_LOCKS_DIR, 0700) != 0 && errno != EEXIST) ||
         renameat(dir_fd, private_path, dir_fd, shared_path) != 0 ||
         symlinkat(target, dir_fd, private_path) != 0) {

@@ -130,10 +130,9 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * This entry marks an earlier restore of the cluster that was backed up: the only empty
-         * entry that changes the revision is the first entry after a restore. Remember its
-         * revision. When the replayed state is exported, revisions up to this one keep their
-         * numbers, and only later revisions are shifted.
+         * The cluster that was backed up had itself been restored at this entry. (An empty entry
+         * changes the revision only if it is the first entry after a restore.) The export must not
+         * renumber the revisions up to this one.
          */
         replay->last_stable_revision = after.revision;
     }

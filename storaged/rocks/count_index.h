@@ -1,9 +1,9 @@
 /*
  * Count index: divides the key space into buckets, and knows how many keys exist in each bucket.
  *
- * Every page of a list reports how many keys remain. With the index, counting them scans only the
- * buckets at both ends of the range, and those in which keys were created or deleted after the
- * revision of the read.
+ * A paginated range read must report how many keys remain in the range. With the index, most
+ * buckets need no scan for this count. The exceptions are the buckets at both ends of the range,
+ * and buckets in which keys were created or deleted after the revision of the read.
  *
  * The index is kept only in memory. It starts as one bucket that holds all keys, so its counts are
  * exact at all times. The engine splits large buckets in the background.
@@ -59,8 +59,9 @@ void rocks_count_index_change(struct rocks_count_index *index, const struct ms_k
                               bool is_created);
 
 /*
- * Splits the bucket at position `at`. The second part starts at `key`, which must be inside the
- * bucket, and keys_before of the bucket's keys precede it. Returns MS_OK or MS_ENOMEM.
+ * Splits the bucket at position `at` in two. The second bucket starts at `key`, which must be
+ * inside the original bucket. keys_before is the number of keys that stay in the first bucket.
+ * Returns MS_OK or MS_ENOMEM.
  */
 int rocks_count_index_split(struct rocks_count_index *index, size_t at, const uint8_t *key,
                             size_t key_bytes, uint64_t keys_before);

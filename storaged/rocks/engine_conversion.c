@@ -1,9 +1,11 @@
 /*
- * Conversion: separates the large values that were written before cluster version 3.
+ * Conversion: moves the large values that were written before cluster version 3 out of the versions
+ * column family, into their own column family. This is called separating them.
  *
  * The conversion scans the versions column family once, in small steps between the batches of
  * applied entries. Each step is one atomic write that also stores the position of the scan, so a
- * crash repeats at most the steps since the last flush. Reads accept both kinds of rows.
+ * crash repeats at most the steps since the last flush. Reads accept both converted and unconverted
+ * rows.
  *
  * A replaced row occupies disk space, and slows down scans, until RocksDB compacts its file. The
  * conversion therefore pauses at intervals for a manual compaction of the part that it has scanned.
@@ -23,21 +25,22 @@
 #define STORED_DONE     1
 
 /*
- * Amount of data that may be examined between two ticks. The limit leaves most of the time for
- * requests.
+ * Maximum number of bytes that the conversion of large values examines between two ticks. The limit
+ * leaves most of the time for client requests.
  */
 #define TICK_BYTES (UINT64_C(32) << 20)
 
 /* Amount of data that one step examines for each unit of its budget. */
 #define BUDGET_UNIT_BYTES 4096
 
-/* The work for one row apart from its size, expressed as an equivalent number of bytes. */
+/* Fixed cost of examining one row, expressed in bytes and added to the row's size. */
 #define ROW_BYTES 64
 
 /*
- * A manual compaction starts when rows of RECLAIM_BYTES in total have been replaced. After the
- * scan, or when disk space is low, the threshold is RECLAIM_BYTES_MIN instead. Automatic
- * compactions reclaim smaller amounts.
+ * The conversion of large values rewrites rows, and the old rows still occupy disk space. A manual
+ * compaction starts when the old rows total RECLAIM_BYTES. After the conversion's scan has ended,
+ * or when disk space is low, the threshold is RECLAIM_BYTES_MIN instead. Smaller amounts are left
+ * to RocksDB's automatic compactions.
  */
 #define RECLAIM_BYTES     (UINT64_C(1) << 30)
 #define RECLAIM_BYTES_MIN (UINT64_C(8) << 20)
@@ -76,7 +79,10 @@ static int load_progress(struct rocks_engine *engine, struct ms_err *err)
     } else {
         conversion->next_bytes = row.bytes - 1;
         memcpy(conversion->next, row.data + 1, conversion->next_bytes);
-        /* The amount that was replaced before the restart is unknown. Assume that there is some. */
+        /*
+         * The size of the rows that were rewritten before the restart is unknown. Assume that it is
+         * enough to justify a manual compaction after the scan.
+         */
         conversion->replaced_bytes = RECLAIM_BYTES_MIN;
         conversion->was_needed = true;
     }
@@ -105,8 +111,9 @@ void rocks_engine_finish_conversion(struct rocks_engine *engine)
 /* ---- pacing ---- */
 
 /*
- * Starts a manual compaction of the rows that have been scanned. It borrows conversion->next, which
- * does not change because no step runs during a manual compaction.
+ * Starts a manual compaction of the rows that the conversion has scanned so far. The compaction
+ * keeps a pointer to conversion->next. That is safe, because the conversion pauses during a manual
+ * compaction.
  */
 static void reclaim(struct rocks_engine *engine)
 {
@@ -155,7 +162,10 @@ bool rocks_engine_conversion_is_due(const struct rocks_engine *engine)
 
 /* ---- steps ---- */
 
-/* Separates the value of the row at the iterator's position, if the value is large and inline. */
+/*
+ * If the row at the iterator's position contains a large value, moves that value to the values
+ * column family.
+ */
 static int convert_row(struct rocks_engine *engine, const struct rocks_iter *iter,
                        uint64_t *examined_bytes, struct ms_err *err)
 {

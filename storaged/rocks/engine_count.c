@@ -3,10 +3,16 @@
  */
 #include "storaged/rocks/private.h"
 
-/* Number of splits between two ticks. The limit leaves most of the time for requests. */
+/*
+ * Maximum number of count index buckets to split between two ticks. The limit leaves most of the
+ * time for client requests.
+ */
 #define TICK_SPLITS 512
 
-/* A split reads at most this many bytes of inline values, even if that leaves a small bucket. */
+/*
+ * Splitting a bucket of the count index scans its keys, along with the values stored in the same
+ * rows. The scan stops after this many bytes of values, even if that results in a small bucket.
+ */
 #define SPLIT_BYTES ((size_t)1 << 20)
 
 /* Advances to the next bucket that must be split. Ends this tick's work if there is none. */

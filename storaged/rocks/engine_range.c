@@ -155,16 +155,19 @@ struct walk {
     bool (*visit)(void *ctx, const struct ms_kv *kv);
     void *ctx;
     size_t key_bytes; /* Length of the current key, which is in engine->found_key. */
-    /* True once the scan may skip buckets of the count index. It is then in bucket `bucket`. */
+    /*
+     * True once the scan may skip whole buckets of the count index instead of visiting their keys.
+     * `bucket` is then the position of the scan's current bucket.
+     */
     bool may_skip;
     size_t bucket;
 };
 
 /*
- * Skips buckets of the count index, and adds their counts to *skipped_keys. Does so only if the
- * current key is the first that the scan finds in its bucket. Starts at that bucket, and continues
- * while the buckets lie within the range and their counts are valid at the scan's revision. Returns
- * the first bucket that must be scanned, or NULL if no bucket was skipped.
+ * If the scan has just entered a new bucket of the count index, skips as many whole buckets as
+ * possible and adds their key counts to *skipped_keys. A bucket can be skipped if it lies within
+ * the range and its count is valid at the scan's revision. Returns the first bucket that must be
+ * scanned, or NULL if no bucket was skipped.
  */
 static const struct rocks_count_bucket *skip_buckets(struct walk *walk)
 {

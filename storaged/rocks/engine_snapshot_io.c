@@ -346,8 +346,9 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
         return install_write(engine, err);
     }
     /*
-     * A snapshot's records precede its changes, so no value has been installed yet, and none needs
-     * a conversion.
+     * This record sets the cluster version, which decides whether large values are stored
+     * separately. Write it now, so that it takes effect before any value is installed. A snapshot
+     * lists its records before its changes, so no value will need conversion.
      */
     rc = rocks_engine_write_batch(engine, err);
     if (rc == MS_OK) {

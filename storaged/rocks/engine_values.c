@@ -1,10 +1,10 @@
 /*
  * Writes and reads separated values.
  *
- * A large value is stored under its revision in a column family of its own. A scan of the keys then
- * does not read it. Revisions only grow, so a new file of that column family overlaps no older
- * file, and RocksDB moves it between levels without rewriting it. Files are rewritten only to drop
- * the values that physical compaction has removed.
+ * A separated value is a large value that is stored under its revision in a separate column family,
+ * so that a scan of the keys does not have to read it. Revisions only grow, so a new file of that
+ * column family overlaps no older file, and RocksDB can move the file between levels without
+ * rewriting it. Files are rewritten only to drop the values that physical compaction has removed.
  */
 #include <string.h>
 
@@ -51,8 +51,8 @@ int rocks_engine_load_value(struct rocks_engine *engine, struct ms_kv *kv, bool 
     rocks_value_release(engine->db, value);
     rocks_layout_history_key(kv->mod_revision, kv->sub, rev);
     /*
-     * A scan caches only blocks that hold several values, because it may need the block's other
-     * values next.
+     * In a scan, bypass the block cache for a value that fills a whole block. A block with smaller
+     * values is cached, because the scan may need its other values next.
      */
     rc = in_scan && kv->value_bytes >= ROCKS_BLOCK_BYTES
              ? rocks_get_uncached(engine->db, &key, value, err)

@@ -83,12 +83,16 @@ enum rocks_layout_cf {
 #define ROCKS_LAYOUT_KEY_BYTES_MAX \
     (2 * MS_KEY_BYTES_MAX + ROCKS_LAYOUT_END_BYTES + ROCKS_LAYOUT_REV_BYTES)
 
-/* Length of a row in the versions column family whose user value is separated. */
+/*
+ * Length of a row in the versions column family if its user value is stored in the values column
+ * family instead.
+ */
 #define ROCKS_LAYOUT_REFERENCE_BYTES (ROCKS_LAYOUT_HEADER_BYTES + 4)
 
 /*
- * User values of at least this size are separated. A smaller value costs less to scan past than to
- * look up. Never change this limit: decoding and physical compaction rely on it for existing rows.
+ * User values of at least this size are separated: they are stored in the values column family.
+ * Smaller values stay in their rows, because scanning past them is cheaper than an extra lookup.
+ * Never change this limit, because decoding and physical compaction assume it for existing rows.
  */
 #define ROCKS_LAYOUT_LARGE_BYTES 1024
 
@@ -159,11 +163,17 @@ int rocks_layout_rev_of(const uint8_t *src, size_t bytes, uint64_t *revision, ui
 size_t rocks_layout_encode_header(const struct ms_kv *kv, bool tombstone,
                                   uint8_t dst[ROCKS_LAYOUT_HEADER_BYTES]);
 
-/* Encodes the complete value in the versions column family for a separated user value. */
+/*
+ * Encodes a row of the versions column family for a user value that is stored in the values column
+ * family. The row contains only the header and the value's length.
+ */
 void rocks_layout_encode_reference(const struct ms_kv *kv,
                                    uint8_t dst[ROCKS_LAYOUT_REFERENCE_BYTES]);
 
-/* Returns true if `kv`, a decoded version, has a separated value that has not been read yet. */
+/*
+ * Returns true if the value of the decoded version `kv` is stored in the values column family and
+ * has not been read yet.
+ */
 static inline bool rocks_layout_is_separated(const struct ms_kv *kv)
 {
     return kv->value == NULL && kv->value_bytes > 0;

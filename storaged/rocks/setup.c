@@ -62,9 +62,8 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
     /*
-     * Turn MS_EUNAVAILABLE into MS_EIO, because the real problem is the read-only disk. Here
-     * MS_EUNAVAILABLE means that the log ends with a torn write. The repair must truncate the log,
-     * which is impossible on a read-only disk. Opening the log can succeed once the disk is
+     * MS_EUNAVAILABLE means that the log ends with a torn write, which cannot be truncated on a
+     * read-only disk. Report MS_EIO instead, because opening the log can succeed once the disk is
      * writable again.
      */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;

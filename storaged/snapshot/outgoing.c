@@ -183,9 +183,8 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
         /*
-         * The file cannot be opened, so it cannot be verified. Return true anyway, so that the
-         * caller stops waiting. The caller's own attempt to open the file will then fail, and the
-         * caller reports that error.
+         * Return true although the file cannot be opened and verified, so that the caller stops
+         * waiting. The caller then fails to open the file too, and reports that error.
          */
         return true;
     }
@@ -327,9 +326,9 @@ void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden)
 }
 
 /*
- * Returns true if the log should keep the entries that the follower needs after this transfer's
- * snapshot. They are kept only while the transfer is open, the snapshot is intact and the entries
- * are within the size limit.
+ * Returns true if log compaction must keep the entries after this transfer's snapshot, which the
+ * follower will need. They are kept only while the transfer is open, the snapshot is intact and the
+ * entries are within the size limit.
  */
 static bool retains_log(const struct session *session, struct log_store *store)
 {
