@@ -10,7 +10,7 @@ static const char *const kind_names[] = {MS_EVENT_KINDS(NAME)};
 
 static const char *const severity_names[] = {"info", "warning", "error"};
 
-/* Like the log, the event history is available everywhere in a process without a handle. */
+/* The sink is global, so that any code in the process can record an event without a handle. */
 static ms_event_sink *current_sink;
 static void *sink_ctx;
 

@@ -23,10 +23,11 @@
 #define MS_EVENT_BY(role) (1u << MS_ROLE_##role)
 
 /*
- * X(enumerator, name, workers that may record it, weight, burst)
+ * The kinds of events. Each row is X(enumerator, name, workers that may record it, weight, burst).
  *
- * When the history is full, the kinds share it in proportion to their weights. `burst` is the
- * number of similar events per minute that are stored separately, or 0 for no limit.
+ * When the event history is full, each kind gets a share of it in proportion to its `weight`. At
+ * most `burst` similar events per minute are stored separately, and further ones are merged into
+ * the newest. A `burst` of 0 means no limit.
  *
  * The position of a row is stored on disk, so add new rows at the end.
  */

@@ -18,8 +18,8 @@ enum ms_exit {
     /* a write or fsync of the Raft log failed; the restarted worker rereads the log from disk */
     MS_EXIT_DISK = 72,
     /*
-     * storaged only: it exits so that the next storaged can rebuild or move the memory engine's
-     * files
+     * storaged only: the memory engine's files must be rebuilt or moved, which the restarted
+     * storaged does
      */
     MS_EXIT_MEMORY = 73,
     /* storaged only: out of space; the supervisor keeps restarting it until space is available */

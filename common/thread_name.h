@@ -3,7 +3,7 @@
  *
  * The supervisor uses the names to tell these threads from RocksDB's threads (supervisor/health.c).
  * RocksDB cannot name its threads in the sandbox, so they keep the name of the thread that opened
- * the first database. That must be the main thread.
+ * the first database. The main thread must therefore open that database.
  */
 #ifndef METASTORE_COMMON_THREAD_NAME_H
 #define METASTORE_COMMON_THREAD_NAME_H

@@ -12,8 +12,8 @@
 #include "raftd/lookup_transport.h"
 
 /*
- * A response stays valid for this long. The transport repeats a request at least every ten
- * heartbeats.
+ * A node's response stays valid for this many heartbeat intervals. The peer transport repeats each
+ * request at least once every ten intervals.
  */
 #define FRESH_HEARTBEATS 30u
 #define FRESH_MS_MIN     2000u
@@ -38,19 +38,20 @@ struct auto_join {
     uint64_t list_hash;
     bool may_join;
     /*
-     * True if the leader's membership has had a learner for this node. If that learner disappears,
-     * the cluster is being shrunk, and this node is about to be stopped. The node must then not add
-     * itself.
+     * True if the leader has listed this node as a learner. If the learner later disappears from
+     * the membership, the cluster is being shrunk. This node must then not add itself again,
+     * because it is about to be stopped.
      */
     bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
     struct ms_instant dialed_at; /* When a member last dialed this node, or 0. */
     /*
-     * The loop time before which this node does not bootstrap. --initial-cluster may be out of
-     * date, and members that it does not list need time to dial this node.
+     * This node does not bootstrap a cluster before this event loop time. The delay gives the
+     * members of an existing cluster time to connect, in case --initial-cluster does not list them.
      */
     uint64_t listens_until_ms;
-    struct last_response responses[MS_STATUS_MEMBERS_MAX]; /* In the order of the contacts. */
+    /* The last response from each node, indexed like transport.contacts. */
+    struct last_response responses[MS_STATUS_MEMBERS_MAX];
     char
         leader_reason[MS_ERR_TEXT_BYTES]; /* Why the leader's last response did not end the wait. */
     char logged[MS_ERR_TEXT_BYTES];
@@ -74,7 +75,10 @@ static bool is_recent(const struct auto_join *join, struct ms_instant at)
                              (fresh_ms > FRESH_MS_MIN ? fresh_ms : FRESH_MS_MIN);
 }
 
-/* Returns the state in the recent response of a contact, or 0 if there is none. */
+/*
+ * Returns the enum auto_state that the contacted node at `position` last reported, or 0 if it has
+ * not responded recently.
+ */
 static int state_of(const struct auto_join *join, size_t position)
 {
     const struct last_response *last = &join->responses[position];
@@ -94,7 +98,10 @@ static bool any_is(const struct auto_join *join, enum auto_state state)
 
 /* ---- bootstrapping ---- */
 
-/* Returns the position of the first other node that prevents a bootstrap, or listed_count. */
+/*
+ * Returns the position of the first other node in --initial-cluster that prevents a bootstrap.
+ * Returns listed_count if there is no such node.
+ */
 static size_t find_obstacle(const struct auto_join *join)
 {
     size_t position = 0;
@@ -139,9 +146,11 @@ static void set_reason(struct auto_join *join, const char *reason)
 }
 
 /*
- * Returns true if the removed member must run again. That is the case if the leader's membership
- * still contains it. It is also the case if the cluster had two voters, and the other voter has
- * forgotten the removal in a power failure and needs this node's vote.
+ * Returns true if this node must run again as the member that was removed. There are two cases:
+ *
+ *   - The leader's membership still contains that member.
+ *   - The cluster had two voters. The other voter lost its record of the removal in a power
+ *     failure, and needs this node's vote.
  */
 static bool is_needed(const struct auto_join *join, const struct auto_response *response)
 {
@@ -157,9 +166,12 @@ static bool is_needed(const struct auto_join *join, const struct auto_response *
 }
 
 /*
- * A removed member's data is obsolete if a leader of the same cluster has applied both the member's
- * addition and its removal. Everything that the member acknowledged is then stored by the remaining
- * voters.
+ * Decides whether a node that holds a removed member's data resumes, discards the data or keeps
+ * waiting.
+ *
+ * The data can be discarded once a leader of the same cluster has applied both the member's
+ * addition and its removal. The remaining voters then store everything that the member
+ * acknowledged.
  */
 static void check_as_removed(struct auto_join *join, const struct auto_response *response)
 {
@@ -273,7 +285,10 @@ static void describe_bootstrap(const struct auto_join *join, char text[static MS
                    join->transport.contacts[position].url, problem);
 }
 
-/* Returns the reason, which is either a constant, a field of `join`, or written to `text`. */
+/*
+ * Returns the reason why this node is still waiting. The result points to a constant, into `join`,
+ * or to `text`.
+ */
 static const char *describe(const struct auto_join *join, char text[static MS_ERR_TEXT_BYTES])
 {
     const bool is_removed = join->request->removed_id != 0;

@@ -32,7 +32,7 @@ static void fill_request(void *ctx, struct auto_request *out)
     struct ms_config_member member;
 
     out->operation = AUTO_RESIZE;
-    /* The list fits, because it is config->members without the ids. */
+    /* out->urls cannot overflow, because the list is a copy of config->members without the ids. */
     for (uint64_t i = 0; ms_config_member_at(resize->config, i, &member) == MS_OK; i++) {
         const size_t used = strlen(out->urls);
 

@@ -9,9 +9,10 @@
 #include "common/err.h"
 
 /*
- * Repeatedly asks the leader to change the membership, until it matches config->members. bundle_fd
- * is borrowed, and holds the peer credentials if peers use TLS. Returns MS_ETIMEDOUT, with the
- * reason, if the membership does not change for the request timeout.
+ * Repeatedly asks the leader to change the membership, until the membership matches
+ * config->members. bundle_fd is borrowed, and holds the peer credentials if peers use TLS. Returns
+ * MS_ETIMEDOUT if the membership stays unchanged for config->request_timeout_ms. The error message
+ * then gives the reason.
  */
 int auto_resize_run(const struct ms_config *config, int bundle_fd, struct ms_err *err);
 

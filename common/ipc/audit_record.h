@@ -1,5 +1,5 @@
 /*
- * Audit records, which describe one line of the audit log each (deploy/docs/audit.md).
+ * Audit records. Each record describes one line of the audit log (deploy/docs/audit.md).
  *
  * apid sends records to the supervisor over a stream socket. Only the supervisor produces JSON, so
  * a compromised apid cannot break the format of the log or add fields of its own.

@@ -265,9 +265,9 @@ struct ms_log_durable {
  * raftd waits for the acknowledgment before it sends the entry to the state machine. If the state
  * machine is later rebuilt, every membership that it applied can thus be found in the Raft log.
  *
- * The newest LOG_CONF record proves two things. First, the commit index is at least the record's
- * index, because only committed changes are recorded. Second, no later change has been applied,
- * because every change is recorded before it is applied, even a change that has no effect.
+ * Only committed changes are recorded, so the commit index is at least the index of the newest
+ * LOG_CONF record. Every change is recorded before it is applied, even a change that has no effect.
+ * No change after the newest record can therefore have been applied.
  *
  * A record is discarded if a later LOG_APPEND overwrites the entry at its index.
  */
@@ -421,8 +421,8 @@ struct ms_internal_proposal {
      */
     uint32_t from_any_member;
     /*
-     * 1 if a follower should forward the command to the leader; a member whose state has diverged
-     * from the cluster ignores this flag
+     * 1 if this member should forward the command to the leader when it is a follower. The flag is
+     * ignored if this member's key-value state has diverged.
      */
     uint32_t may_forward;
 };
@@ -582,8 +582,9 @@ struct ms_apply_snapshot {
  * to apid, and is sent again whenever the storage engine's file is replaced.
  *
  * The payload is the path of the memory engine's directory. If there is no payload, apid must read
- * through STORE_GET and STORE_READ. read_floor is the lowest applied index at which apid may serve
- * a read that uses no ReadIndex request. Such a read waits until that index is applied.
+ * through STORE_GET and STORE_READ.
+ *
+ * A read that uses no ReadIndex request must wait until the log is applied up to read_floor.
  */
 struct ms_store_opened {
     uint64_t epoch; /* changes whenever the storage engine's file is replaced */
@@ -609,8 +610,9 @@ struct ms_apply_result {
     uint32_t code;     /* enum ms_result_code */
     uint32_t pad;
     /*
-     * Times on CLOCK_BOOTTIME, for the log of slow requests. committed_ns comes from APPLY_ENTRIES,
-     * and is 0 if a stored result is sent again. The other two describe the batch of entries.
+     * Timestamps on CLOCK_BOOTTIME, used to log slow requests. committed_ns is copied from
+     * APPLY_ENTRIES, and is 0 if this message repeats a stored result. apply_began_ns and
+     * apply_ended_ns tell when storaged began and finished applying the batch of entries.
      */
     uint64_t committed_ns;
     uint64_t apply_began_ns;
@@ -716,7 +718,7 @@ struct ms_store_read {
              * encoded operation in the payload
              */
             uint64_t page_bytes;
-            /* the fields of struct ms_read_options, which the payload does not hold either */
+            /* The next two fields are from struct ms_read_options. They are not in the payload. */
             uint32_t bytes_max;
             uint32_t is_outline;
         } op;
@@ -739,7 +741,7 @@ struct ms_store_result {
      * queued; the code and payload are then unset
      */
     uint32_t is_busy;
-    /* CLOCK_BOOTTIME when storaged had last applied entries before it began this read */
+    /* time on CLOCK_BOOTTIME at which storaged last finished applying entries before this read */
     uint64_t apply_ended_ns;
 };
 

@@ -7,7 +7,9 @@
 
 #include "common/clock.h"
 
-/* Number of reasons that the summary quotes. It only counts the others. */
+/*
+ * Maximum number of reasons that the health summary spells out. Further reasons are only counted.
+ */
 #define SUMMARY_REASONS_MAX 3
 
 /* The problems that keep a voter from contributing to a quorum for writes. */
@@ -94,7 +96,7 @@ static bool has_leader(const struct ms_raft_status *raft)
     return false;
 }
 
-/* Counts of the voters, beyond those in struct ms_cluster_health. */
+/* Intermediate results of a health assessment. The counts include only voters. */
 struct tally {
     bool has_leader;
     uint32_t quorum;
@@ -103,7 +105,10 @@ struct tally {
     uint32_t cannot_store; /* reachable voters with a problem in CANNOT_STORE */
 };
 
-/* Returns a member's own problems. Omits MS_PROBLEM_NO_LEADER if no member has a leader. */
+/*
+ * Returns the problems that a member has reported. If the whole cluster has no leader,
+ * MS_PROBLEM_NO_LEADER is left out, because it is not this member's problem.
+ */
 static uint32_t problems_of(const struct ms_member_health *member, const struct tally *tally)
 {
     const uint32_t ignored = tally->has_leader ? 0 : MS_PROBLEM_NO_LEADER;
@@ -128,7 +133,10 @@ static struct ms_zone_health *zone_named(struct ms_cluster_health *health, const
     return &health->zones[health->zone_count++];
 }
 
-/* A voter without a zone counts as being outside every zone. */
+/*
+ * Determines whether the cluster would survive the loss of each zone. A voter that has no zone is
+ * assumed to survive the loss of any zone.
+ */
 static void assess_zones(const struct ms_raft_status *raft, const struct tally *tally,
                          struct ms_cluster_health *out)
 {
@@ -174,12 +182,15 @@ static void count_members(const struct ms_raft_status *raft, struct tally *tally
     }
 }
 
-/* Adds the reason, if any, why the cluster cannot commit writes. Returns true if there is one. */
+/* If the cluster cannot commit writes, adds the reason to *out and returns true. */
 static bool explain_quorum(const struct ms_raft_status *raft, const struct tally *tally,
                            struct ms_cluster_health *out)
 {
     const uint32_t reachable = out->voters - tally->unreachable;
-    /* A leader can have a quorum that includes voters which a follower cannot reach. */
+    /*
+     * A follower cannot conclude from its own connections that the quorum is lost, because the
+     * leader might reach more voters.
+     */
     const bool follows_leader = tally->has_leader && raft->leader != raft->self;
 
     if (reachable < tally->quorum && !follows_leader) {
@@ -253,7 +264,10 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     count_members(raft, &tally, out);
     assess_zones(raft, &tally, out);
     if (!is_listed(raft)) {
-        /* A non-member knows only a past membership, and the members do not report to it. */
+        /*
+         * This node is not a member, so it cannot assess the cluster. Its membership list may be
+         * out of date, and the members send it no health reports.
+         */
         add_reason(out, MS_CLUSTER_UNKNOWN, "this node %s the cluster",
                    raft->removed != 0 ? "was removed from" : "has not finished joining");
         return;

@@ -77,9 +77,14 @@ struct ms_cluster_health {
     uint32_t members_unreachable; /* including learners */
     uint32_t failure_tolerance;   /* healthy voters in excess of a quorum */
     uint32_t zones_with_voters;
-    uint32_t zones_critical; /* zones with voters whose loss the cluster would not survive */
-    size_t zone_count;       /* 0 unless is_current is true */
-    struct ms_zone_health zones[MS_STATUS_MEMBERS_MAX]; /* in the order of their first members */
+    /*
+     * number of zones whose loss would leave the cluster without a quorum; counts only zones that
+     * have voters
+     */
+    uint32_t zones_critical;
+    size_t zone_count; /* 0 unless is_current is true */
+    /* The zones, in the order in which they first appear in the member list. */
+    struct ms_zone_health zones[MS_STATUS_MEMBERS_MAX];
     size_t reason_count;
     /* Why the cluster is not healthy, most important first. A reason has no final period. */
     char reasons[MS_HEALTH_REASONS_MAX][MS_HEALTH_REASON_BYTES];

@@ -7,7 +7,10 @@
 #include "common/clock.h"
 #include "common/version.h"
 
-/* The functions below accept any number, because a faulty raftd can write anything. */
+/*
+ * The functions below accept enum values that are out of range, because a faulty raftd can write
+ * any value to the status page.
+ */
 
 static const char *raft_state_name(uint32_t role)
 {
@@ -107,8 +110,8 @@ static struct v3_member_report *build_report(const struct ms_member_health *heal
 }
 
 /*
- * Returns the member's placement. Before cluster version 3, the membership cannot hold a placement,
- * so the result comes from the member's health report.
+ * Returns the member's placement (zone and leader priority). Before cluster version 3, the
+ * membership does not store placements, so the member's health report is used instead.
  */
 static const struct ms_placement *placement_of(const struct ms_raft_status *raft,
                                                const struct ms_status_member *member)
@@ -207,7 +210,10 @@ static bool build_zones(const struct ms_cluster_health *health, struct v3_arena 
     return true;
 }
 
-/* Writes what an operator should know about a member's placement. Returns false if nothing. */
+/*
+ * Writes a note for the operator about a member that may not lead yet or has no zone. Returns
+ * false if the member needs no note.
+ */
 static bool describe_placement(const struct ms_status_member *member, bool has_zones,
                                char dst[static MS_HEALTH_REASON_BYTES])
 {

@@ -20,7 +20,10 @@
 #define MESSAGE_AT     (WORKER_AT + MS_EVENT_WORKER_BYTES)
 _Static_assert(MESSAGE_AT + MS_EVENT_MESSAGE_BYTES == MS_EVENT_SLOT_BYTES, "slot layout");
 
-/* Number of times that a query reads an invalid slot, which the supervisor may be writing. */
+/*
+ * Maximum number of attempts to read a slot. A slot can appear corrupt while the supervisor is
+ * writing it.
+ */
 #define READ_TRIES_MAX 4
 
 int ms_event_page_create(int *out_fd, struct ms_err *err)

@@ -14,8 +14,8 @@
  * The reasons why a member cannot serve. Each row is X(enumerator, bit, name, description). The
  * description completes a sentence that starts with "member N".
  *
- * The bits are part of the peer wire protocol. Never renumber or reuse them. OTHER stands for the
- * bits that a later release adds.
+ * The bits are part of the peer wire protocol. Never renumber or reuse them. A bit that this build
+ * does not know, because a later release added it, is shown as OTHER.
  */
 #define MS_PROBLEM_LIST(X)                                                           \
     X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged") \
@@ -60,7 +60,10 @@ struct ms_member_report {
     uint32_t problems;   /* bit set of enum ms_problem */
     uint32_t is_leader;
     char version[MS_RELEASE_VERSION_BYTES];
-    /* the member's options, which may not be in the membership yet; not set by release 0.2.0 */
+    /*
+     * The member's zone and leader priority, from its own options. The membership may not have
+     * these values yet. Release 0.2.0 does not report them.
+     */
     struct ms_placement placement;
     /* 1 if the member could not win an election, for example because it reaches no quorum */
     uint32_t is_unelectable;

@@ -56,8 +56,9 @@ void ms_worker_send_event(void *ctx, const struct ms_node_event *event)
     struct ms_err err;
 
     /*
-     * A worker exits if the channel is too full for one of its other messages, so events must not
-     * fill it. The kernel reports POLLOUT only while three quarters of the buffer are free.
+     * Drop the event unless the control channel is nearly empty. If events filled the channel,
+     * sending a more important message would fail, and the worker would exit. The kernel reports
+     * POLLOUT only while three quarters of the buffer are free.
      */
     if (poll(&channel, 1, 0) != 1 ||
         ms_control_send(channel.fd, MS_CONTROL_EVENT, event, NULL, &err) != MS_OK) {

@@ -34,9 +34,9 @@ static int compare_starts(const struct ms_range_count *a, const struct ms_range_
 }
 
 /*
- * Returns true if `entry` starts at or before the second possible key of `range`, which is its
- * start key followed by a zero byte. That key is accepted because a client may start a page at the
- * last key that it has already received.
+ * Returns true if the cached count `entry` starts at or before the start of `range`. An entry that
+ * starts at the range's start key plus a zero byte also qualifies, because a client may start a
+ * page at the last key that it has already received.
  */
 static bool starts_before(const struct ms_range_count *entry, const struct ms_key_range *range)
 {
@@ -45,7 +45,10 @@ static bool starts_before(const struct ms_range_count *entry, const struct ms_ke
     return ms_key_compare(entry->key, key_bytes, range->key, range->key_bytes) <= 0;
 }
 
-/* The cached counts that start nearest to a range, on each side. Either may be NULL. */
+/*
+ * The cached counts whose start keys are closest to the start of a range, one before it and one
+ * after it. Either may be NULL.
+ */
 struct neighbors {
     const struct ms_range_count *before;
     const struct ms_range_count *after;
@@ -150,9 +153,10 @@ struct update {
     size_t cost_bytes;
     uint64_t compact_revision;
     /*
-     * A put at which the replay has stopped, because it might have created its key. An imported key
-     * keeps its create revision, which is always below the compact revision (common/kv/import.h).
-     * key_bytes is 0 if the replay has not stopped at such a put.
+     * The replay pauses at a put that might have imported a new key, and looks up whether the key
+     * existed before. The put itself does not show this, because an imported key keeps its old
+     * create revision (common/kv/import.h). The next three fields identify that put. key_bytes is 0
+     * if the replay is not paused.
      */
     struct ms_history_pos position;
     size_t key_bytes;
@@ -217,7 +221,10 @@ int ms_range_count_at(const struct ms_kv_reader *reader, const struct ms_key_ran
     struct update update = {.range = range, .revision = revision, .keys = earlier->keys};
     int rc = earlier->revision < revision ? replay(reader, from, &update) : MS_OK;
 
-    /* MS_EAGAIN means that the lookups have used up the time of one step of the read. */
+    /*
+     * Give up if the changes were compacted or are too expensive to replay. MS_EAGAIN means that
+     * the replay has used up the budget for the current step of the read.
+     */
     if (rc == MS_ECOMPACTED || rc == MS_EAGAIN || update.cost_bytes > HISTORY_BYTES_MAX) {
         return MS_ENOENT;
     }

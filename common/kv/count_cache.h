@@ -42,18 +42,17 @@ struct ms_count_cache {
 void ms_count_cache_clear(struct ms_count_cache *cache);
 
 /*
- * Returns the count at exactly `revision` that has the same end as `range` and starts nearest to
- * it. Prefers a count that starts at or before the range. Returns NULL if there is none. The result
- * is valid until the cache changes.
+ * Finds a cached count for exactly `revision` whose range has the same end as `range`. Returns the
+ * count whose start key is closest to the start of `range`, preferring counts that start at or
+ * before it. Returns NULL if there is none. The result is valid until the cache changes.
  */
 const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
                                                     const struct ms_key_range *range,
                                                     uint64_t revision);
 
 /*
- * Like ms_count_cache_find_at(), but also accepts an earlier revision. Returns only a count that
- * starts at or before the second possible key of the range, which is its start key followed by a
- * zero byte.
+ * Like ms_count_cache_find_at(), but also accepts a count from an earlier revision. The count's
+ * start key must be at most the start key of `range` followed by a zero byte.
  */
 const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
                                                        const struct ms_key_range *range,

@@ -60,53 +60,62 @@ struct ms_import_lease {
     uint64_t id;
     uint64_t ttl_s;
     /*
-     * If hold_s exceeds ttl_s, the lease lives for hold_s seconds. The next ordinary renewal
-     * restores the TTL.
+     * If hold_s is greater than ttl_s, the imported lease first expires after hold_s seconds. Once
+     * a client renews the lease, ttl_s applies again.
      */
     uint32_t hold_s;
     uint32_t action; /* enum ms_import_action */
 };
 
 /*
- * These numbers are stored on disk. WRITE, STAGE and AUTH require the standby's current epoch. The
- * result of each other action is the standby's encoded state.
+ * The actions that read or change the state of a standby (common/kv/standby.h). These numbers are
+ * stored on disk.
+ *
+ * WRITE, STAGE and AUTH are rejected unless they carry the standby's current epoch. The other
+ * actions return the standby's encoded state as their result.
  */
 enum ms_mirror_action {
     MS_MIRROR_NONE = 0, /* an ordinary import, which a standby rejects */
     MS_MIRROR_READ = 1, /* changes nothing */
     /*
-     * Starts a new epoch for the mirror and the source in `position`, if `epoch` is still the
-     * current one. A cluster without keys that has never been a standby becomes one.
+     * Attaches a mirror process to the standby, and starts a new epoch. `position` identifies the
+     * mirror and its source cluster. The action fails unless `epoch` is the current epoch. It also
+     * turns an empty cluster that has never been a standby into a standby.
      */
     MS_MIRROR_ATTACH = 2,
-    MS_MIRROR_WRITE = 3, /* writes a batch of leases, or a batch of keys and the progress */
+    /* writes either leases, or keys together with the standby's new position */
+    MS_MIRROR_WRITE = 3,
     MS_MIRROR_STAGE = 4, /* stores the keys for a later MS_MIRROR_WRITE */
     MS_MIRROR_AUTH = 5,  /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
-    /* makes any cluster a standby without a source, and keeps its data */
+    /* turns any cluster into a standby that has no source cluster yet; the data is kept */
     MS_MIRROR_DEMOTE = 6,
-    /* makes a consistent standby writable, at a revision above the floor and above the source's */
+    /*
+     * Makes a consistent standby writable. Its revision is raised above `floor` and above the
+     * revision of the source cluster.
+     */
     MS_MIRROR_PROMOTE = 7,
     MS_MIRROR_FORCE_PROMOTE = 8, /* also promotes an inconsistent standby */
 };
 #define MS_MIRROR_ACTION_MAX MS_MIRROR_FORCE_PROMOTE
 
-/* Upper limit for ms_import_mirror.time_ms, which is reached in the year 2109. */
+/* Upper limit for ms_import_mirror.time_ms. Unix time reaches this value in the year 2109. */
 #define MS_IMPORT_TIME_MS_MAX (UINT64_C(1) << 42)
 
 struct ms_import_mirror {
     enum ms_mirror_action action;
     uint64_t epoch;
     /*
-     * Unix time by the proposing member's clock. For MS_MIRROR_WRITE, it is the new value of
-     * ms_standby.synced_ms, or 0 to keep the old one.
+     * Current Unix time on the member that proposes the command. For MS_MIRROR_WRITE, the field
+     * instead holds the new value of ms_standby.synced_ms, or 0 to keep the old value.
      */
     uint64_t time_ms;
-    uint32_t part; /* the number of staged parts that precede these keys */
+    /* number of batches that MS_MIRROR_STAGE has stored before this batch, for the same write */
+    uint32_t part;
     struct ms_standby_position position;
     struct ms_auth_change auth_change; /* only for MS_MIRROR_AUTH; it points into the batch */
 };
 
-/* The header of a batch, and the position of the next item. */
+/* A decoded import batch: its header, and a cursor for reading its keys or leases. */
 struct ms_import {
     uint64_t floor;
     uint32_t key_count;
@@ -122,8 +131,8 @@ size_t ms_import_header_bytes(const struct ms_import *import);
 enum ms_mirror_action ms_import_mirror_action(const uint8_t *data, size_t len_bytes);
 
 /*
- * Returns true if an encoded batch can add keys or leases. All other batches are accepted in a full
- * store, so that a full standby can be promoted.
+ * Returns true if an encoded batch can add keys or leases. A full store rejects only such batches,
+ * so a standby can be promoted even if it is full.
  */
 bool ms_import_grows_store(const uint8_t *data, size_t len_bytes);
 
@@ -142,10 +151,13 @@ uint8_t *ms_import_put_lease(const struct ms_import_lease *lease, uint8_t *dst);
  */
 enum ms_result_code ms_import_decode(const uint8_t *data, size_t len_bytes, struct ms_import *out);
 
-/* Returns the next key of a decoded batch, which must have one. It points into the batch. */
+/*
+ * Returns the next key of a decoded batch. At least one key must remain. The result points into the
+ * batch.
+ */
 struct ms_kv ms_import_next_key(struct ms_import *import);
 
-/* Returns the next lease of a decoded batch, which must have one. */
+/* Returns the next lease of a decoded batch. At least one lease must remain. */
 struct ms_import_lease ms_import_next_lease(struct ms_import *import);
 
 #endif

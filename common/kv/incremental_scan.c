@@ -5,7 +5,10 @@
 
 #include "common/err.h"
 
-/* A value that is not read counts as at most this many bytes, for the lookup of its metadata. */
+/*
+ * If a scan skips values, it charges at most this many bytes for each value, because it reads only
+ * the value's metadata.
+ */
 #define SKIPPED_VALUE_BYTES_MAX 512
 
 static bool budget_exhausted(const struct ms_incremental_scan *scan)

@@ -7,20 +7,27 @@
 #include "common/kv/command.h"
 #include "common/kv/range.h"
 
-/* Number of keys that a scan visits in one turn. It doubles from turn to turn. */
+/*
+ * The direct and the indirect count (see key_counter.h) take turns. These are the limits on the
+ * number of keys that one turn visits. The number doubles after each round.
+ */
 #define TURN_KEYS_MIN 128
 #define TURN_KEYS_MAX 65536
 
 /*
- * Few ranges hold nearly all keys of the store. The keys outside the range are therefore counted in
- * turns that are shorter by this factor, which limits the wasted work for a typical range.
+ * One way to count a range is to subtract the keys outside it from the store's total. That is
+ * faster only for the rare range that holds nearly all keys. To limit wasted work, this method gets
+ * turns that are shorter by this factor.
  */
 #define OUTSIDE_DIVISOR 8
 
-/* A cached count that starts at most this many pages away probably belongs to the same list. */
+/*
+ * If a cached count starts within this many pages of a read, it is assumed to come from an earlier
+ * page of the same paginated read. It is removed from the cache after use.
+ */
 #define NEARBY_PAGES 8
 
-/* A count of the keys in up to two ranges, which can be interrupted. */
+/* State of a resumable count of the keys in one or two key ranges. */
 struct tally {
     struct ms_scan scans[2]; /* the unfinished scans; the last one runs first */
     size_t scan_count;
@@ -33,14 +40,18 @@ struct ms_key_counter {
     struct tally *current; /* the tally whose turn it is; NULL before the first run */
     uint64_t turn_keys;
     uint64_t turn_left;
-    /* The indirect count is `known` plus or minus indirect.keys. It exists if has_known is set. */
+    /*
+     * True if the range can be counted indirectly, from a number of keys that is already known. The
+     * result is then `known` plus or minus indirect.keys.
+     */
     bool has_known;
     bool subtracts;
     uint64_t known;
     uint64_t cached_serial; /* the cache entry from which `known` came, or 0 */
     struct tally direct;
     struct tally indirect;
-    uint8_t cached_key[MS_RANGE_END_BYTES_MAX]; /* a copy, because the entry can be evicted */
+    /* start key of the cached count; copied because the cache entry can be evicted */
+    uint8_t cached_key[MS_RANGE_END_BYTES_MAX];
 };
 
 static void add_scan(const struct ms_key_counter *counter, struct tally *tally, struct ms_scan scan)
@@ -48,7 +59,8 @@ static void add_scan(const struct ms_key_counter *counter, struct tally *tally, 
     scan.revision = counter->options.op->get.revision;
     scan.keys_only = true;
     scan.skipped_keys = &tally->keys;
-    scan.include_deleted = true; /* Deleted keys take time too, so they count toward a turn. */
+    /* Visiting a deleted key takes time too, so include such keys in the length of a turn. */
+    scan.include_deleted = true;
     tally->scans[tally->scan_count++] = scan;
 }
 
@@ -121,7 +133,10 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
         return rc;
     }
     revision = op->get.revision != 0 ? op->get.revision : meta.revision;
-    /* The previous page of a list without a fixed revision has usually read an earlier revision. */
+    /*
+     * If a paginated read has no fixed revision, its previous page was probably read at an earlier
+     * revision. Accept a cached count from such a revision too.
+     */
     if (op->get.revision == 0 && (op->flags & MS_OP_COUNT_ONLY) == 0) {
         rc = use_cached(counter, reader, ms_count_cache_find_up_to(cache, &op->range, revision),
                         revision);
@@ -207,7 +222,7 @@ struct ms_key_counter *ms_key_counter_create(const struct ms_key_counter_options
     struct ms_key_counter *counter = malloc(sizeof(*counter));
 
     if (counter != NULL) {
-        /* The key buffers are large, and are not cleared. */
+        /* Zero everything except the key buffers, which are large. */
         memset(counter, 0, offsetof(struct ms_key_counter, direct.last));
         memset(&counter->indirect, 0, offsetof(struct tally, last));
         counter->options = *options;

@@ -8,8 +8,8 @@
  *     page, or sends some of its pages to other members.
  *   - The store knows its total number of keys. Only the keys outside the range need to be counted.
  *
- * Nothing tells in advance whether such an indirect count is shorter than the direct one. The
- * counter therefore alternates between the two, until one of them is complete.
+ * It is not known in advance whether such an indirect count is faster than counting the range
+ * directly. The counter therefore alternates between the two methods, until one of them finishes.
  */
 #ifndef METASTORE_COMMON_KV_KEY_COUNTER_H
 #define METASTORE_COMMON_KV_KEY_COUNTER_H
@@ -21,7 +21,9 @@ struct ms_key_counter;
 struct ms_key_counter_options {
     const struct ms_op *op; /* the range read; must stay valid until the counter is destroyed */
     struct ms_count_cache *cache; /* borrowed */
-    /* The part of the range that is not counted yet. Its keys must stay valid as long as op. */
+    /*
+     * The part of the range that remains to be counted. Its bounds must stay valid as long as `op`.
+     */
     struct ms_scan rest;
     uint64_t counted; /* number of keys in the range that precede `rest` */
 };
@@ -34,8 +36,8 @@ void ms_key_counter_destroy(struct ms_key_counter *counter);
 
 /*
  * Sets *keys to the number of keys in the whole range. If the read continues an earlier page,
- * removes the count of that page from the cache. Returns an error from `reader`. After MS_EAGAIN,
- * call this function again to resume.
+ * removes that page's count from the cache. Any error comes from `reader`. After MS_EAGAIN, call
+ * this function again to resume.
  */
 int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
                        uint64_t *keys);

@@ -30,7 +30,9 @@ void ms_memdb_dirs_init(struct ms_memdb_dirs *dirs, const char *memory_dir, cons
     }
 }
 
-/* Kubernetes may give the pod's group access to everything in a volume when it mounts the volume.
+/*
+ * Removes the group's permissions from a directory. Kubernetes may add those permissions to
+ * everything in a volume when it mounts the volume.
  */
 static void revoke_group_access(const char *path)
 {
@@ -66,7 +68,10 @@ void ms_memdb_dirs_remove(const struct ms_memdb_dirs *dirs)
         int fd = -1;
 
         if (ms_memdb_dirs_open_private(AT_FDCWD, dirs->state[i], &fd, NULL) == MS_OK) {
-            /* Both calls fail if storaged has left a state, which the next startup may reuse. */
+            /*
+             * These calls remove only empty directories. Files that storaged has left are kept,
+             * because the next startup may reuse them.
+             */
             (void)unlinkat(fd, MS_MEMDB_LOCKS_DIR, AT_REMOVEDIR);
             (void)rmdir(dirs->state[i]);
             (void)close(fd);

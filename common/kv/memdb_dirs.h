@@ -27,16 +27,19 @@ struct ms_memdb_dirs {
     char locks[MS_MEMDB_DIR_COUNT][PATH_MAX];
 };
 
-/* Writes the name that the state directory of the node in node_dir has within --memory-dir. */
+/*
+ * Writes to dst the name of a node's subdirectory in --memory-dir. node_dir is the node's data
+ * directory.
+ */
 void ms_memdb_dirs_name(const char *node_dir, char dst[static MS_MEMDB_DIR_NAME_BYTES]);
 
 /* Computes the paths for the node in node_dir. Does not access the file system. */
 void ms_memdb_dirs_init(struct ms_memdb_dirs *dirs, const char *memory_dir, const char *node_dir);
 
 /*
- * Creates state directory number `index` if it is missing. Revokes the group's access to the one in
- * the data directory. Errors are ignored, because storaged detects and reports an unusable
- * directory when it opens the directory.
+ * Creates the directory dirs->state[index] if it is missing. For the fallback directory in the data
+ * directory, also removes the group's permissions. Errors are ignored, because storaged reports an
+ * unusable directory when it opens the directory.
  */
 void ms_memdb_dirs_create(const struct ms_memdb_dirs *dirs, int index);
 

@@ -43,7 +43,10 @@ int ms_outline_write_totals(struct ms_result_writer *writer, const struct ms_out
  */
 int ms_outline_decode(const struct ms_kv_list *list, struct ms_outline *out);
 
-/* Returns the length of the real value of a key from the `order` list of an outline. */
+/*
+ * Returns the length of a key's stored value. `kv` must come from the `order` list of an outline,
+ * which holds lengths instead of values.
+ */
 size_t ms_outline_value_bytes(const struct ms_kv *kv);
 
 #endif

@@ -5,7 +5,9 @@
 
 #include "common/kv/range_private.h"
 
-/* Ends the scan that collects the keys to return. Returns false, as a visitor must to end a scan.
+/*
+ * Records `kv` as the key at which the scan stopped collecting results. Always returns false, which
+ * a visitor callback can return to end the scan.
  */
 static bool stop_at(struct ordered *ordered, const struct ms_kv *kv)
 {
@@ -88,8 +90,9 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
     query->matched++;
     if (limit_remaining(query) == 0) {
         /*
-         * The state machine, which has no cache, counts the remaining keys in this scan. A second
-         * scan could exceed its limit on scans per operation; see MS_RANGE_SORT_BYTES.
+         * The limit is reached. Without a count cache, as in the state machine, keep scanning to
+         * count the remaining keys. A separate scan for counting could exceed the state machine's
+         * limit on scans per operation; see MS_RANGE_SORT_BYTES.
          */
         return query->options.counts == NULL || stop_at(ordered, kv);
     }
@@ -104,7 +107,7 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
     ordered->next[kv->key_bytes] = 0;
     ordered->next_bytes = kv->key_bytes + 1;
     ordered->keys_before_next = query->summary.count;
-    /* With a filter, continue to find out whether at least one more key matches. */
+    /* If the request has a filter, keep scanning to find out whether another key matches it. */
     return ms_range_filter_is_set(filter) || stop_at(ordered, kv);
 }
 

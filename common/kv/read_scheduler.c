@@ -3,10 +3,11 @@
 #define STEP_BYTES ((size_t)512 << 10)
 
 /*
- * Limits on the bytes scanned when a read is first tried in a single step. A read that exceeds the
- * limit is queued. While at least BUSY_QUEUE_LENGTH reads are queued, a newly queued read discards
- * its first try and starts over, so that the queue does not hold many partial results. The smaller
- * limit then wastes less work.
+ * A read is first tried in a single step, and is queued if it scans more than TRY_BYTES.
+ *
+ * While at least BUSY_QUEUE_LENGTH reads are queued, a new read discards the work of its first try,
+ * so that the queue does not hold many partial results. The first try is then limited to
+ * BUSY_TRY_BYTES, so that less work is wasted.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)

@@ -57,7 +57,9 @@ struct ms_read_scheduler {
     struct ms_incremental_scan tried_scan;
 };
 
-/* Frees what the scheduler remembers of earlier reads. Does not affect the queued reads. */
+/*
+ * Frees the data that the scheduler has cached from earlier reads. Queued reads are not affected.
+ */
 void ms_read_scheduler_clear(struct ms_read_scheduler *scheduler);
 
 /*

@@ -4,7 +4,7 @@
 
 #include "common/le.h"
 
-/* The sizes without the part that has a variable length. */
+/* Encoded sizes of the fixed-length fields of a standby's position and of its state. */
 #define POSITION_BYTES (MS_STANDBY_POSITION_BYTES_MAX - MS_STANDBY_NEXT_KEY_BYTES_MAX)
 #define STATE_BYTES    (MS_STANDBY_BYTES_MAX - MS_STANDBY_POSITION_BYTES_MAX)
 

@@ -35,33 +35,42 @@ enum ms_standby_role {
 };
 
 enum ms_standby_flag {
-    MS_STANDBY_COPYING_KEYS = 1,  /* only the keys before next_key are equal to the source's */
-    MS_STANDBY_COPYING_USERS = 2, /* the users and roles have been changed only in part */
-    MS_STANDBY_DIVERGED = 4,      /* the source has lost changes that the standby has */
+    /* the copy of the keys is incomplete; only the keys before next_key match the source cluster */
+    MS_STANDBY_COPYING_KEYS = 1,
+    MS_STANDBY_COPYING_USERS = 2, /* the copy of the users and roles is incomplete */
+    /* the source cluster has lost changes that were already copied to the standby */
+    MS_STANDBY_DIVERGED = 4,
 };
 #define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)
 #define MS_STANDBY_FLAGS        (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED)
 
-/* How far the mirror has come. It is written atomically with the keys that it describes. */
+/*
+ * The mirror's progress in copying the source cluster. The position is written atomically with the
+ * copied keys.
+ */
 struct ms_standby_position {
     uint64_t mirror_id;       /* a random number that identifies the mirror process */
     uint64_t source_id;       /* the source's cluster ID, or 0 if the standby has no source */
-    uint64_t revision;        /* the revision of the source whose keys the standby has */
+    uint64_t revision;        /* the source revision up to which keys have been copied */
     uint64_t source_revision; /* the highest revision of the source that the mirror has seen */
-    uint64_t auth_revision;   /* identifies the source's users and roles that were copied, or 0 */
-    uint32_t flags;           /* a set of enum ms_standby_flag */
-    uint32_t next_key_bytes;  /* 0 if the copy of the keys must start from the beginning */
+    /* the source's auth revision when its users and roles were last copied, or 0 */
+    uint64_t auth_revision;
+    uint32_t flags;          /* a set of enum ms_standby_flag */
+    uint32_t next_key_bytes; /* 0 if the copy of the keys must start from the beginning */
     uint8_t next_key[MS_STANDBY_NEXT_KEY_BYTES_MAX];
 };
 
 /* A zeroed struct is the state of a cluster that has never been a standby. */
 struct ms_standby {
     enum ms_standby_role role;
-    /* Increases whenever a mirror attaches or the role is set. Older mirrors are then rejected. */
+    /*
+     * Increases whenever a mirror process attaches, and on each promotion or demotion. Writes that
+     * carry an older epoch are rejected, which fences off the previous mirror.
+     */
     uint64_t epoch;
     /*
-     * Unix time of the last moment for which the standby has all of the source's changes. Until a
-     * copy is complete, it is the time at which the cluster became a standby.
+     * Unix time up to which the standby has all of the source cluster's changes. Before the first
+     * copy is complete, this field holds the time at which the cluster became a standby.
      */
     uint64_t synced_ms;
     raft_index promoted_index; /* the log entry of the last promotion, or 0 */
@@ -71,7 +80,7 @@ struct ms_standby {
     struct ms_standby_position position;
 };
 
-/* Returns the number of the source's revisions that are known but have not been copied. */
+/* Returns the number of revisions by which the standby is known to lag behind its source. */
 static inline uint64_t ms_standby_lag_revisions(const struct ms_standby_position *position)
 {
     return position->source_revision > position->revision
@@ -79,14 +88,17 @@ static inline uint64_t ms_standby_lag_revisions(const struct ms_standby_position
                : 0;
 }
 
-/* Encodes a position into at most MS_STANDBY_POSITION_BYTES_MAX bytes, and returns their number. */
+/*
+ * Encodes a position into dst. Returns the encoded length, which is at most
+ * MS_STANDBY_POSITION_BYTES_MAX.
+ */
 size_t ms_standby_position_encode(const struct ms_standby_position *position, uint8_t *dst);
 
 /* Decodes a position that fills the input exactly. Returns false if the input is invalid. */
 bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
                                 struct ms_standby_position *out);
 
-/* Encodes a state into at most MS_STANDBY_BYTES_MAX bytes, and returns their number. */
+/* Encodes a state into dst. Returns the encoded length, which is at most MS_STANDBY_BYTES_MAX. */
 size_t ms_standby_encode(const struct ms_standby *standby, uint8_t *dst);
 
 /* Decodes a state that fills the input exactly. Returns false if the input is invalid. */

@@ -95,7 +95,7 @@ static int add_rule(int ruleset_fd, struct allowed_path *entry, uint64_t known_r
     int rc = MS_OK;
 
     if (rule.parent_fd < 0) {
-        /* A worker that needs the path reports the problem when it tries to use the path. */
+        /* Skip a path that cannot be opened. If the worker needs it, it reports the error later. */
         return MS_OK;
     }
     if (fstat(rule.parent_fd, &st) != 0 ||
@@ -137,7 +137,11 @@ int ms_sandbox_restrict_paths(struct ms_err *err)
     return rc;
 }
 
-/* Landlock keeps the file of a rule in memory, so no other file can get the same inode number. */
+/*
+ * Returns true if the path now names a different file than when access was granted. Comparing inode
+ * numbers is reliable, because Landlock holds a reference to the original file, so its number
+ * cannot be reused.
+ */
 static bool is_replaced(const struct allowed_path *entry)
 {
     const int fd = open_path(entry);

@@ -13,8 +13,9 @@
 #include "common/err.h"
 
 /*
- * What a worker may do with a file, or with everything below a directory. The path of a memory
- * engine directory is ignored if it is a symbolic link, because storaged could have created it.
+ * What a worker may do with a file, or with everything below a directory. The MS_SANDBOX_ENGINE_*
+ * values grant nothing if the path is a symbolic link, because a compromised storaged could have
+ * created the link.
  */
 enum ms_sandbox_access {
     MS_SANDBOX_READ,         /* read files */

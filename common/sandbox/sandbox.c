@@ -38,15 +38,16 @@ static int drop_privileges(struct ms_err *err)
     unsigned long capability = 0;
 
     /*
-     * The loop ends after the last capability, or at once if the process may not change its
-     * bounding set. In that case, no_new_privs still keeps the process from gaining capabilities.
+     * Drop every capability from the bounding set. The first call fails if the process may not
+     * change that set. This is harmless, because no_new_privs also keeps the process from gaining
+     * capabilities.
      */
     while (prctl(PR_CAPBSET_DROP, capability, 0L, 0L, 0L) == 0) {
         capability++;
     }
     /*
-     * Clearing the permitted set also clears the ambient set. The systemd unit grants no
-     * capabilities and forbids capset(), so the call is made only if it is needed.
+     * Clear all capabilities. Clearing the permitted set also clears the ambient set. Skip capset()
+     * if the process has no capabilities, because the systemd unit forbids that call.
      */
     if ((syscall(SYS_capget, &header, held) != 0 || memcmp(held, none, sizeof(none)) != 0) &&
         syscall(SYS_capset, &header, none) != 0) {
@@ -65,7 +66,7 @@ int ms_sandbox_check_dir(const char *path, struct ms_err *err)
     struct __user_cap_data_struct lowered[_LINUX_CAPABILITY_U32S_3];
     bool is_denied;
 
-    /* The capabilities that override file permissions are in the first word. */
+    /* Check only held[0], which contains all capabilities that override file permissions. */
     if (syscall(SYS_capget, &header, held) != 0 || held[0].effective == 0) {
         return MS_OK;
     }

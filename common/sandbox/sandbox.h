@@ -20,15 +20,15 @@
  * Confines the calling process for the rest of its life. The process must have only one thread, and
  * must have listed its files with ms_sandbox_allow().
  *
- * has_unix_peers and *out_listener are those of ms_syscalls_restrict(). A kernel without Landlock
- * is not an error. After MS_EIO the process is only partly confined, and must exit.
+ * See ms_syscalls_restrict() for has_unix_peers and *out_listener. A kernel without Landlock is not
+ * an error. After MS_EIO the process is only partly confined, and must exit.
  */
 int ms_sandbox_enter(enum ms_role role, bool has_unix_peers, int *out_listener, struct ms_err *err);
 
 /*
- * Checks that a worker, which has no capabilities, can use the directory. Returns MS_EPERM if the
- * caller can use it only because of its own capabilities. A missing directory is not an error.
- * Returns MS_EIO on other failures.
+ * Checks that the workers, which run without capabilities, can use a directory. Returns MS_EPERM if
+ * access to the directory depends on the caller's capabilities, or MS_EIO on other failures. A
+ * missing directory is not an error.
  */
 int ms_sandbox_check_dir(const char *path, struct ms_err *err);
 

@@ -90,7 +90,10 @@ static const struct {
     {STORAGED, {"sched_setscheduler", "ioprio_set"}},
 };
 
-/* The masks cover only 32 bits, because the kernel ignores the rest of an int argument. */
+/*
+ * Conditions on the arguments of a system call. They compare only the low 32 bits, because the
+ * kernel ignores the high bits of an int argument.
+ */
 /* clang-format off */
 #define BITS(arg, mask, value) {(arg), SCMP_CMP_MASKED_EQ, (mask), (value)}
 /* clang-format on */
@@ -101,10 +104,13 @@ static const struct {
     (CLONE_NEWNS | CLONE_NEWCGROUP | CLONE_NEWUTS | CLONE_NEWIPC | CLONE_NEWUSER | CLONE_NEWPID | \
      CLONE_NEWNET)
 
-/* As a rule's error, makes the call return 0 without any effect. */
+/* A value for rule.error that makes the system call do nothing and return 0. */
 #define SKIP_CALL (-1)
 
-/* A call that is allowed, or fails without a report, if its arguments meet all conditions. */
+/*
+ * A rule for one system call. If the arguments meet all conditions, the call is allowed or fails
+ * with `error`. Such a failure is not reported to the supervisor.
+ */
 struct rule {
     unsigned roles;
     int error; /* 0 allows the call */
@@ -113,7 +119,10 @@ struct rule {
 };
 
 static const struct rule rules[] = {
-    /* A worker may start threads, but no processes. A filter cannot read the flags of clone3. */
+    /*
+     * A worker may start threads, but not processes. seccomp cannot inspect the flags of clone3, so
+     * clone3 fails with ENOSYS, and glibc falls back to clone.
+     */
     {ALL, 0, "clone", {BITS(0, CLONE_THREAD | NAMESPACES, CLONE_THREAD)}},
     {ALL, ENOSYS, "clone3", {{0}}},
     /* Libraries probe for io_uring, whose operations would bypass the filter. */
@@ -132,16 +141,19 @@ static const struct rule rules[] = {
     /* getaddrinfo() asks the kernel for the machine's addresses. */
     {RAFTD, 0, "socket", {IS(0, AF_NETLINK), IS(2, NETLINK_ROUTE)}},
     /*
-     * raftd must not open a port, where it could pose as apid. An IP address is longer than a
-     * netlink address. libuv calls listen() on the peer sockets, which are already listening.
+     * raftd must not listen on a new port, because it could then pose as apid. bind() is therefore
+     * allowed only with the length of a netlink address, which is too short for an IP address.
+     * listen() is skipped instead of rejected, because libuv calls it on the peer sockets, which
+     * are already listening.
      */
     {RAFTD, 0, "bind", {IS(2, sizeof(struct sockaddr_nl))}},
     {RAFTD, SKIP_CALL, "listen", {{0}}},
 
     /*
-     * Older versions of Landlock do not restrict O_TRUNC, so that flag requires write access. No
-     * version checks the access mode 3, which is neither reading nor writing. LMDB opens lock files
-     * with O_RDWR and O_CREAT.
+     * These rules close two gaps in Landlock. Older versions do not restrict O_TRUNC, so the flag
+     * is allowed only when a file is opened for writing. No version checks access mode 3 (neither
+     * reading nor writing), so that mode is rejected. apid needs O_RDWR and O_CREAT for LMDB's lock
+     * files.
      */
     {STORAGED, 0, "open", {WITHOUT(1, O_ACCMODE | O_TRUNC)}},
     {STORAGED, 0, "open", {BITS(1, O_ACCMODE, O_WRONLY)}},
@@ -152,7 +164,10 @@ static const struct rule rules[] = {
     {APID, 0, "openat", {WITHOUT(2, O_WRONLY | O_TRUNC)}},
     {RAFTD, 0, "openat", {WITHOUT(2, O_ACCMODE | O_CREAT | O_TRUNC)}},
 
-    /* O_ASYNC, F_SETOWN and F_SETLEASE could send signals to other processes, or stall them. */
+    /*
+     * Allow only harmless uses of fcntl(). With O_ASYNC, F_SETOWN or F_SETLEASE, a worker could
+     * signal or stall other processes.
+     */
     {ALL, 0, "fcntl", {IS(1, F_SETFL), WITHOUT(2, O_ASYNC)}},
     {ALL, 0, "fcntl", {IS(1, F_GETFL)}},
     {ALL, 0, "fcntl", {IS(1, F_GETFD)}},
@@ -196,9 +211,9 @@ static int add_rules(scmp_filter_ctx filter, enum ms_role role, bool has_unix_pe
     /* abort() and raise() send a signal to the calling process. */
     const struct rule signal_self = {.name = "tgkill", .conditions = {IS(0, (uint64_t)getpid())}};
     /*
-     * A filter cannot read the path of a Unix-domain socket, so raftd can reach either all such
-     * sockets or none. getaddrinfo() tries to reach nscd and systemd-resolved through such a
-     * socket, and uses DNS if that fails.
+     * Allow Unix-domain sockets only if a peer uses them, because seccomp cannot restrict which
+     * socket paths raftd connects to. getaddrinfo() also tries such sockets, to reach nscd and
+     * systemd-resolved, but it falls back to DNS.
      */
     const struct rule unix_socket = {
         .error = has_unix_peers ? 0 : EACCES, .name = "socket", .conditions = {IS(0, AF_UNIX)}};
@@ -277,7 +292,7 @@ int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listen
     if (*out_listener >= 0) {
         return MS_OK;
     }
-    /* If a filter has no listener, the kernel itself makes the blocked calls fail with ENOSYS. */
+    /* Retry without a listener. The kernel then fails blocked calls with ENOSYS by itself. */
     if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                 SECCOMP_FILTER_FLAG_SPEC_ALLOW | SECCOMP_FILTER_FLAG_LOG, &program) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot install the seccomp filter");
@@ -293,7 +308,7 @@ int ms_syscalls_reject_next(int listener, uint32_t *out_number, struct ms_err *e
     struct seccomp_notif call = {0};
     struct seccomp_notif_resp response = {.error = -ENOSYS};
 
-    /* A listener ignores O_NONBLOCK, so it is read only if a call is waiting. */
+    /* Poll first, because reading from a seccomp listener blocks even with O_NONBLOCK. */
     if (poll(&waiting, 1, 0) <= 0) {
         return MS_EAGAIN;
     }

@@ -4,7 +4,8 @@
  * Any other call fails with ENOSYS, as it would on a kernel that lacks the call. Libraries handle
  * that error by using an older call, so a library upgrade does not stop a worker. The kernel also
  * reports the blocked call on a descriptor, the listener, which the supervisor reads. A SIGSYS
- * handler could not do this job, because glibc starts threads with all signals blocked.
+ * handler could not report blocked calls reliably, because glibc starts threads with all signals
+ * blocked.
  */
 #ifndef METASTORE_COMMON_SANDBOX_SYSCALLS_H
 #define METASTORE_COMMON_SANDBOX_SYSCALLS_H
@@ -15,7 +16,10 @@
 #include "common/err.h"
 #include "common/roles.h"
 
-/* Stands for every call that has this or a higher number, or belongs to another architecture. */
+/*
+ * The number reported for a system call of another architecture, or for any call whose number is at
+ * least this value.
+ */
 #define MS_SYSCALL_OTHER      1023
 #define MS_SYSCALL_NAME_BYTES 48
 

@@ -41,8 +41,8 @@ const char *ms_tls_file_name(enum ms_tls_file file)
 }
 
 /*
- * Opens one file, or returns -1 with errno set. Below the data directory, no symbolic link is
- * followed, because storaged can create links there at any time.
+ * Opens one TLS file, or returns -1 with errno set. Symbolic links inside the data directory are
+ * not followed, because a compromised storaged could create such links.
  */
 static int open_file(const struct ms_tls_settings *settings, enum ms_tls_file file)
 {

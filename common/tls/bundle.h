@@ -36,7 +36,10 @@ struct ms_tls_settings {
     uint32_t allows_no_certificate;
     /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */
     uint32_t allows_any_certificate;
-    /* If the certificate and the key are below the data directory, the length of its path. */
+    /*
+     * Length of the data directory's path, if the certificate and the key are in that directory.
+     * Otherwise 0.
+     */
     uint32_t data_dir_bytes;
 };
 

@@ -25,8 +25,9 @@ struct ms_tls_validity {
 
 /*
  * Creates a context from a bundle. bundle_fd is borrowed, and the caller frees *out with
- * SSL_CTX_free(). Every certificate in the CA file is a trust anchor, even an intermediate CA.
- * The bundle's cluster keys and allowed names are left to the caller.
+ * SSL_CTX_free(). Every certificate in the CA file is a trust anchor, even an intermediate CA. The
+ * context does not use the bundle's cluster keys or allowed names, so the caller must handle them.
+ *
  * Returns MS_EINVAL, naming the file or the setting, if the bundle is unusable. May be called from
  * any thread.
  */

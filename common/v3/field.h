@@ -12,7 +12,9 @@
 #include "common/v3/arena.h"
 #include "common/v3/schema.h"
 
-/* Marks a function that must be inlined, so that a constant descriptor is evaluated at build time.
+/*
+ * Forces a function to be inlined, so that the compiler can evaluate constant field descriptors at
+ * build time.
  */
 #ifdef __OPTIMIZE__
 #define V3_INLINE static inline __attribute__((always_inline))

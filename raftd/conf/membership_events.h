@@ -8,8 +8,8 @@
 
 /*
  * Records an event for each member whose role or peer URL differs between the two memberships.
- * Records nothing unless `self` is in one of them, because a new member also applies the changes
- * that were made long before it was added.
+ * Records nothing if this node (`self`) is in neither membership. A new member therefore does not
+ * record the old changes that it replays from the log.
  */
 void membership_events_record(const struct membership *before, const struct membership *after,
                               node_id self);

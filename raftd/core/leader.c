@@ -196,9 +196,9 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
 
     if (progress->is_probe_sent && index <= progress->match && !raft->options.etcd_rules_only) {
         /*
-         * The peer has accepted an empty probe, but not the entries that were sent before it. The
-         * peer may be out of disk space, so resend only the probe with its entries, not a full
-         * window.
+         * The peer has acknowledged an empty probe, but not the entries of the earlier probe. The
+         * peer may be out of disk space. Stay in the probe state and resend those entries, instead
+         * of sending a full window of MsgApps.
          */
         progress->is_probe_sent = false;
         return;
@@ -250,7 +250,8 @@ static int append_response(struct raft *raft, struct progress *progress,
         append_rejected(raft, progress, message);
     } else if (message->index > 0 || progress->next == 1 || raft->options.etcd_rules_only) {
         /*
-         * The condition skips a response to an earlier term's MsgApp, which acknowledges nothing.
+         * The condition above skips responses with index 0, which acknowledge nothing. A peer sends
+         * such a response to a MsgApp from an earlier term.
          */
         append_accepted(raft, progress, message->index);
     }

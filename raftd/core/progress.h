@@ -78,7 +78,8 @@ struct progress {
      * configuration since the term began.
      */
     uint64_t session;
-    uint64_t max_message_bytes; /* If not 0, a further limit on the size of a MsgApp. */
+    /* Size limit for a MsgApp to this member, set by raft_limit_inflight(); 0 if there is none. */
+    uint64_t max_message_bytes;
     struct inflights inflights;
 };
 
@@ -106,9 +107,8 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending `commit` could advance the member's commit index. sent_commit is the
- * commit index last sent to the member. `commit` must be above sent_commit, and so must the index
- * of the last entry sent to the member.
+ * Returns true if sending `commit` could advance the member's commit index. This requires that both
+ * `commit` and the index of the last entry sent are above progress->sent_commit.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

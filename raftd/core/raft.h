@@ -595,15 +595,19 @@ const char *raft_conf_change_reason(const struct raft *raft);
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
 /*
- * The range of a voter's election timeout. The range starts delay_ticks after election_ticks, and
- * is spread_ticks wide. By default, it has no delay and is election_ticks wide.
+ * The range from which a voter's election timeout is chosen. The shortest timeout is election_ticks
+ * + delay_ticks, and the range is spread_ticks wide. By default, the delay is 0 and the width is
+ * election_ticks.
  */
 struct raft_campaign_window {
     uint32_t delay_ticks;
     uint32_t spread_ticks;
 };
 
-/* Sets when this node campaigns, with immediate effect. It does not change when the node votes. */
+/*
+ * Sets the range of this node's election timeout, with immediate effect. The range affects only
+ * when the node campaigns, not when it grants votes.
+ */
 void raft_set_campaign_window(struct raft *raft, struct raft_campaign_window window);
 
 /* Asks the leader to transfer leadership to `target`. A follower forwards the request. */
@@ -629,14 +633,16 @@ void raft_step_down(struct raft *raft);
 /* Reports that the last message to a peer could not be sent. */
 int raft_report_unreachable(struct raft *raft, node_id peer);
 /*
- * Reports that part of a message from a peer has arrived. A leader counts the peer as active for
- * its quorum check. A follower of that peer restarts its election timer, and sends a heartbeat
- * response that confirms no read. Do not use this function with RAFT_READ_LEASE.
+ * Reports that a peer is alive, because part of a message from it has arrived. If this node is the
+ * leader, it counts the peer as active for its quorum check. If the peer is the leader, this node
+ * restarts its election timer and sends a heartbeat response. That response does not confirm any
+ * read. Do not use this function with RAFT_READ_LEASE.
  */
 int raft_report_contact(struct raft *raft, node_id peer);
 /*
- * Replaces max_inflight_bytes for one peer, and shortens the MsgApps so that two of them fit
- * into that limit. Does nothing if max_bytes is 0 or the peer is not a member.
+ * Sets one peer's limit on unacknowledged bytes to max_bytes, overriding max_inflight_bytes. Also
+ * limits each MsgApp to that peer to half of max_bytes. Does nothing if max_bytes is 0 or the peer
+ * is not a member.
  */
 void raft_limit_inflight(struct raft *raft, node_id peer, uint64_t max_bytes);
 /* Reports whether a MsgSnap and its snapshot data were delivered to a peer. */
