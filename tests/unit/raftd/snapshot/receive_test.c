@@ -195,11 +195,14 @@ Test(snapshot_receive, out_of_window_data_is_protocol_error)
     cr_assert_eq(end(transfer), MS_EPROTO, "END before any data");
     (void)world_next_sent(&world, MS_IPC_SNAP_ABANDON);
 
-    transfer = offer_sized(2, 3, 50, 2 * SNAPSHOT_WINDOW_BYTES_MAX);
+    transfer = offer_sized(2, 3, 50, 2 * MS_SNAP_WINDOW_BYTES);
     number = world_next_sent(&world, MS_IPC_SNAP_RECEIVE).body.receive.transfer;
     cr_assert_eq(progress(number, 0, false), MS_OK);
-    /* The chunks stay queued, because nothing is passed on to storaged. */
-    for (; chunk.offset < SNAPSHOT_WINDOW_BYTES_MAX; chunk.offset += chunk.len_bytes) {
+    /*
+     * raftd must accept exactly as much as storaged can buffer. The chunks stay queued, because
+     * nothing is passed on to storaged.
+     */
+    for (; chunk.offset < MS_SNAP_WINDOW_BYTES; chunk.offset += chunk.len_bytes) {
         cr_assert_eq(snapshot_exchange_frame(world.exchange, transfer, &chunk), MS_OK);
     }
     chunk.len_bytes = 1;

@@ -14,6 +14,8 @@
 #include "tests/unit/storaged/engine_fixture.h"
 #include "tests/unit/storaged/link_fixture.h"
 
+#define VALUE_BYTES 60000
+
 /* The leader's store and snapshot, and the directory of the receiving node. */
 struct world {
     char dir[256];
@@ -33,7 +35,7 @@ struct world {
 static void write_values(struct engine *engine, struct apply *apply, size_t count)
 {
     struct fixture_random random = {.state = 1};
-    static uint8_t value[60000];
+    static uint8_t value[VALUE_BYTES];
 
     for (size_t i = 1; i <= count; i++) {
         char key[32];
@@ -51,7 +53,7 @@ static void write_values(struct engine *engine, struct apply *apply, size_t coun
     }
 }
 
-static void make_snapshot(struct world *world)
+static void make_snapshot(struct world *world, size_t value_count)
 {
     struct engine_snapshot *snapshot;
     struct snapshot_files *files;
@@ -63,7 +65,7 @@ static void make_snapshot(struct world *world)
 
     MUST(memory_engine_create(world->memory, FIXTURE_LIMIT_BYTES, &engine, err));
     MUST(apply_create(engine, &apply, err));
-    write_values(engine, apply, 40);
+    write_values(engine, apply, value_count);
     MUST(snapshot_files_open(world->leader_dir, &files, err));
     MUST(engine_snapshot_begin(engine, &snapshot, err));
     MUST(snapshot_files_write(files, engine, snapshot, NULL, &world->file, err));
@@ -96,7 +98,7 @@ static void close_receiver(struct world *world)
     ms_link_fini(&world->remote_end);
 }
 
-static void world_init(struct world *world, const char *test)
+static void world_init_sized(struct world *world, const char *test, size_t value_count)
 {
     *world = (struct world){.random = fixture_random_init(test)};
     ms_log_init("test", MS_LOG_TEXT, MS_LOG_ERROR);
@@ -105,9 +107,14 @@ static void world_init(struct world *world, const char *test)
     (void)snprintf(world->leader_dir, sizeof(world->leader_dir), "%s/theirs", world->dir);
     (void)snprintf(world->receiver_dir, sizeof(world->receiver_dir), "%s/ours", world->dir);
     cr_assert_eq(mkdir(world->memory, 0700), 0);
-    make_snapshot(world);
+    make_snapshot(world, value_count);
     cr_assert_gt(world->file.size_bytes, 4 * SNAPSHOT_CHUNK_BYTES);
     open_receiver(world, 0, 0);
+}
+
+static void world_init(struct world *world, const char *test)
+{
+    world_init_sized(world, test, 40);
 }
 
 static void world_fini(struct world *world)
@@ -329,20 +336,42 @@ Test(snapshot_in, snapshot_that_differs_from_announcement_is_rejected)
     world_fini(&world);
 }
 
+/* A single write gives the receiver thread no time to free space in the buffer. */
+Test(snapshot_in, whole_window_is_buffered_but_not_more)
+{
+    struct ms_snap_write write = {.transfer = 1};
+    struct ms_snap_progress progress;
+    struct world world;
+
+    world_init_sized(&world, "whole_window_is_buffered_but_not_more",
+                     MS_SNAP_WINDOW_BYTES / VALUE_BYTES + 2);
+    cr_assert_gt(world.file.size_bytes, MS_SNAP_WINDOW_BYTES + 1000);
+    (void)begin(&world, 1);
+    snapshot_incoming_write(world.in, &write, world.data, MS_SNAP_WINDOW_BYTES + 1);
+    cr_assert_eq(next_progress(&world).status, MS_EINVAL, "more than the window");
+
+    /* The first bytes make the window wrap around the end of the circular buffer. */
+    progress = feed(&world, begin(&world, 2), 1000);
+    write = (struct ms_snap_write){.transfer = 2, .offset = progress.offset};
+    snapshot_incoming_write(world.in, &write, world.data + write.offset, MS_SNAP_WINDOW_BYTES);
+    while (progress.offset < write.offset + MS_SNAP_WINDOW_BYTES) {
+        progress = next_progress(&world);
+        cr_assert_eq(progress.status, MS_OK, "a whole window must be accepted");
+    }
+    cr_assert_eq(feed(&world, progress, world.file.size_bytes).complete, 1);
+    world_fini(&world);
+}
+
 Test(snapshot_in, gap_or_overflow_fails_the_transfer)
 {
     struct ms_snap_write write = {.transfer = 1, .offset = 10};
-    static const uint8_t zeros[MS_SNAP_WINDOW_BYTES + 1];
+    static const uint8_t zeros[101];
     struct world world;
 
     world_init(&world, "gap_or_overflow_fails_the_transfer");
     (void)begin(&world, 1);
     snapshot_incoming_write(world.in, &write, world.data, 10);
     cr_assert_eq(next_progress(&world).status, MS_EINVAL, "a gap");
-    (void)begin(&world, 2);
-    write = (struct ms_snap_write){.transfer = 2};
-    snapshot_incoming_write(world.in, &write, zeros, sizeof(zeros));
-    cr_assert_eq(next_progress(&world).status, MS_EINVAL, "more than the window");
     snapshot_incoming_receive(
         world.in,
         &(struct ms_snap_receive){.transfer = 3, .size_bytes = 100, .index = 9, .term = 1});
