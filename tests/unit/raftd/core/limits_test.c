@@ -100,6 +100,31 @@ Test(raft_limits, repeated_probe_carries_no_entries_and_recovers_from_a_loss)
     fixture_fini(&f);
 }
 
+/* A follower responds to a MsgApp of an earlier term with its own term and the index 0. */
+Test(raft_limits, response_to_an_earlier_term_does_not_affect_the_probe)
+{
+    struct raft_message stale = {.type = RAFT_MSG_APP_RESP, .from = 2, .to = 1};
+    struct raft_message response = {.type = RAFT_MSG_HEARTBEAT_RESP, .from = 2, .to = 1};
+
+    fixture_prepare(&f, 3);
+    start();
+    fixture_elect(&f, 3);
+    /* Node 1 starts a new term, and its first probe does not reach node 2. */
+    fixture_isolate(&f, 2, true);
+    fixture_elect(&f, 1);
+    fixture_isolate(&f, 2, false);
+    stale.term = response.term = fixture_status(&f, 1).term;
+    for (int i = 0; i < 2; i++) {
+        cr_assert_eq(raft_step(f.nodes[0].raft, &stale), MS_OK);
+        cr_assert_eq(raft_step(f.nodes[0].raft, &response), MS_OK);
+    }
+    fixture_flush(&f, 1);
+    cr_assert_eq(fixture_progress(&f, 1, 2).state, RAFT_PROGRESS_PROBE);
+    cr_assert_eq(fixture_count(&f, RAFT_MSG_APP, 2), 2);
+    cr_assert_eq(queued_entries(2), 0, "the entries of the first probe must not be sent again");
+    fixture_fini(&f);
+}
+
 Test(raft_limits, inflight_limit_of_one_peer_does_not_affect_the_others)
 {
     fixture_prepare(&f, 3);

@@ -4,6 +4,7 @@
  * storaged.
  */
 #include "common/clock.h"
+#include "raftd/peer/private.h"
 #include "raftd/snapshot/exchange.h"
 #include "tests/seed.h"
 #include "tests/unit/raftd/conf_fixture.h"
@@ -412,6 +413,33 @@ Test(peer_snapshot, data_in_flight_is_limited_to_the_window)
     send_progress(&ends[2]);
     network_until(network, work() && ends[1].delivered == 1);
     check_arrived();
+    finish(network);
+}
+
+/* Returns true if a node has unsent snapshot data, and no unsent data of any other kind. */
+static bool has_only_snapshot_unsent(struct peers *peers)
+{
+    bool has_snapshot = false;
+
+    MS_QUEUE_FOR_EACH(at, &peers->connections, struct peer_connection, node) {
+        if (at->state == PEER_CONNECTION_ADMITTED && peer_bulk_unsent_bytes(at) > 0) {
+            if (at->channel != PEER_CHANNEL_SNAPSHOT) {
+                return false;
+            }
+            has_snapshot = true;
+        }
+    }
+    return has_snapshot;
+}
+
+Test(peer_snapshot, unsent_snapshot_data_is_not_a_backlog_of_entries)
+{
+    struct network *network = prepare(false, 4 * SNAPSHOT_WINDOW_BYTES);
+    struct peers *sender = network_node(network, 1)->peers;
+
+    offer(2);
+    network_until(network, work() && has_only_snapshot_unsent(sender));
+    cr_assert_not(peers_poll_transit(sender, 2).has_outgoing_backlog);
     finish(network);
 }
 
