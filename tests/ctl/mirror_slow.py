@@ -13,6 +13,8 @@ from proxy import grpc_error, proxy
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby.md"
 MIRROR_CALL = "/metastorepb.Migration/Mirror"
+LEASES_CALL = "/etcdserverpb.Lease/LeaseLeases"
+USERS_CALL = "/etcdserverpb.Auth/UserList"
 # See common/kv/revision_clock.h.
 REVISION_EPOCH_S = 1577836800
 REVISIONS_PER_S = 64000
@@ -54,6 +56,25 @@ class Interruptions(MirrorCase):
         mirror.terminate()
         self.expect(mirror, "^state stopped")
         self.assertEqual(mirror.status(), 0)
+
+    def follow_after_error(self, method, error):
+        """Runs a mirror until it follows the source, whose first call of the method fails."""
+        mirror = self.follow(source=self.enterContext(proxy(self.source, False, error, method)))
+        self.assertIn("trying again", mirror.startup)
+
+    def test_an_invalid_token_does_not_stop_the_copying_of_users(self):
+        self.start_pair()
+        until(lambda: self.json("-S", self.source.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.at_source("user", "add", "alice:a")
+        self.follow_after_error(USERS_CALL, grpc_error(16, "etcdserver: invalid auth token"))
+        self.assertEqual(self.raw("user", "list"), "alice")
+
+    def test_an_old_auth_revision_does_not_stop_the_listing_of_leases(self):
+        self.start_pair()
+        # Only a listing finds a lease that has no keys.
+        unused = self.at_source("lease", "grant", "600")
+        self.follow_after_error(LEASES_CALL, grpc_error(3, "etcdserver: revision of auth store is old"))
+        self.assertEqual([lease["lease"] for lease in self.json("lease", "list")], [unused])
 
     def test_a_write_with_an_unknown_outcome_is_applied_once(self):
         self.start_pair()
@@ -201,6 +222,17 @@ class Sources(MirrorCase):
         self.assertRegex(self.stderr, "standby of cluster [0-9a-f]+, but the source is")
         self.assert_mirrored()
 
+    def test_a_demoted_cluster_takes_over_a_lower_key_version(self):
+        self.start_pair()
+        self.at_source("put", "/k", "same")
+        self.once()
+        self.ctl("mirror", "promote")
+        self.ctl("put", "/k", "same")
+        self.ctl("mirror", "demote")
+        self.once()
+        self.assertEqual(self.json("get", "/k")[0]["version"], 1)
+        self.assert_mirrored()
+
     def test_a_source_that_has_lost_its_data_does_not_overwrite_the_standby(self):
         """The new source has the same cluster ID. It is first behind the standby, and later ahead of it."""
         for is_ahead in (False, True):
@@ -306,6 +338,28 @@ class Behavior(MirrorCase):
         until(lambda: self.raw("list", "--count") == "0")
         self.assertGreaterEqual(time.monotonic() - began, 4)
         self.ctl("lease", "show", short, status=NOT_FOUND)
+
+    def test_a_lease_that_reuses_the_id_of_an_ended_lease_gets_its_own_ttl(self):
+        self.start_pair()
+        self.once()
+        # The mirror finds this lease only through its key, when the source no longer knows the TTL.
+        self.post(self.source, "lease/grant", ID=7, TTL=300)
+        self.post(self.source, "kv/put", key=b64("/k"), lease=7)
+        self.post(self.source, "lease/revoke", ID=7)
+        reused = threading.Event()
+
+        def ttl_in_standby():
+            return int(self.post(self.node, "lease/timetolive", ID=7).get("grantedTTL", 0))
+
+        def reuse_id():
+            """Grants the ID again before a listing can show the mirror that the first lease has ended."""
+            if not reused.is_set() and ttl_in_standby() != 0:
+                self.post(self.source, "lease/grant", ID=7, TTL=600)
+                reused.set()
+
+        self.follow(source=self.enterContext(proxy(self.source, True, None, LEASES_CALL, skip=None, on_call=reuse_id)))
+        until(reused.is_set)
+        until(lambda: ttl_in_standby() == 600)
 
     def test_users_and_roles_follow_the_source(self):
         self.start_pair()

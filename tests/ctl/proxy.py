@@ -46,12 +46,14 @@ def grpc_error(code, message):
 
 
 @contextlib.contextmanager
-def proxy(node, forward, response, method="/etcdserverpb.KV/Txn", skip=0):
+def proxy(node, forward, response, method="/etcdserverpb.KV/Txn", skip=0, on_call=lambda: None):
     """Yields the address of a proxy for the node.
 
     After `skip` calls of the method, the next one reaches the node only if `forward` is true. The
     client receives the headers in `response` instead of the node's response, unless `response` is
-    None. The proxy then closes the connection.
+    None. The proxy then closes the connection. If `skip` is None, no call fails.
+
+    Each call of the method waits until `on_call` has returned.
     """
     path, calls = encoded_path(method), iter(range(1 << 30))
 
@@ -63,10 +65,12 @@ def proxy(node, forward, response, method="/etcdserverpb.KV/Txn", skip=0):
             sender = select.select([client, server], [], [])[0][0]
             header = receive(sender, FRAME_HEADER_BYTES)
             payload, stream = receive(sender, int.from_bytes(header[:3], "big")), header[5:]
-            if sender is client and header[3] == HEADERS and path in payload and next(calls) == skip:
-                failing = stream
-                if not forward:
-                    return failing
+            if sender is client and header[3] == HEADERS and path in payload:
+                on_call()
+                if next(calls) == skip:
+                    failing = stream
+                    if not forward:
+                        return failing
             if sender is client or stream != failing:
                 (server if sender is client else client).sendall(header + payload)
             elif header[3] in (DATA, HEADERS) and header[4] & END_STREAM:
