@@ -137,7 +137,9 @@ struct pass {
     struct copy_users *users;
     json_t *old_users;
     json_t *old_roles;
-    json_t *grants; /* The source's grants, as a set of grant_id() strings. */
+    json_t *source_users; /* The set of the names of the source's users. */
+    json_t *source_roles; /* The set of the names of the source's roles. */
+    json_t *grants;       /* The source's grants, as a set of grant_id() strings. */
 };
 
 /* Returns true if a user or role of the target may be overwritten or deleted. */
@@ -355,8 +357,8 @@ static int write_change(const struct pass *pass, const struct ms_auth_change *ch
     return MS_OK;
 }
 
-/* Adds the grant_id() of each granted role and permission to the set `grants`. */
-static int collect_grants(struct buffer changes, json_t *grants, struct ms_err *err)
+/* Fills the sets in `pass` with the source's users, roles and grants. */
+static int collect_source(const struct pass *pass, struct buffer changes, struct ms_err *err)
 {
     char name[MS_AUTH_NAME_BYTES_MAX + 1];
     struct ms_auth_change change;
@@ -365,30 +367,19 @@ static int collect_grants(struct buffer changes, json_t *grants, struct ms_err *
 
     while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
         rc = decode_change(encoded, &change, name, err);
-        if (rc == MS_OK &&
-            (change.action == MS_AUTH_GRANT_ROLE || change.action == MS_AUTH_GRANT_PERMISSION)) {
+        if (rc != MS_OK) {
+            break;
+        }
+        if (change.action == MS_AUTH_ADD_USER) {
+            rc = note_name(pass->source_users, name, true, err);
+        } else if (change.action == MS_AUTH_ADD_ROLE) {
+            rc = note_name(pass->source_roles, name, true, err);
+        } else if (change.action == MS_AUTH_GRANT_ROLE ||
+                   change.action == MS_AUTH_GRANT_PERMISSION) {
             json_t *id = grant_id(&change);
 
-            rc = note_name(grants, json_string_value(id), true, err);
+            rc = note_name(pass->grants, json_string_value(id), true, err);
             json_decref(id);
-        }
-    }
-    return rc;
-}
-
-/* Adds the name in each change with the given action to the set `names`. */
-static int collect_names(struct buffer changes, enum ms_auth_action action, json_t *names,
-                         struct ms_err *err)
-{
-    char name[MS_AUTH_NAME_BYTES_MAX + 1];
-    struct ms_auth_change change;
-    struct bytes encoded;
-    int rc = MS_OK;
-
-    while (rc == MS_OK && buffer_take_frame(&changes, &encoded)) {
-        rc = decode_change(encoded, &change, name, err);
-        if (rc == MS_OK && change.action == action) {
-            rc = note_name(names, name, true, err);
         }
     }
     return rc;
@@ -426,19 +417,15 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
  * Calls delete_extra() for each user, or each role, that only the target has. The names come from
  * the target, because an earlier run of the import may have created them.
  */
-static int delete_extras(const struct pass *pass, bool is_user, struct buffer changes,
-                         struct ms_err *err)
+static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *err)
 {
-    json_t *in_source = json_object();
+    const json_t *in_source = is_user ? pass->source_users : pass->source_roles;
     json_t *list = NULL;
     int rc =
         client_call(pass->users->sink->client, CLIENT_IDEMPOTENT,
                     is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST, json_object(), &list, err);
     const json_t *names = json_object_get(list, is_user ? "users" : "roles");
 
-    if (rc == MS_OK) {
-        rc = collect_names(changes, is_user ? MS_AUTH_ADD_USER : MS_AUTH_ADD_ROLE, in_source, err);
-    }
     for (size_t i = 0; rc == MS_OK && i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
 
@@ -448,13 +435,17 @@ static int delete_extras(const struct pass *pass, bool is_user, struct buffer ch
         rc = rc == MS_OK ? pass->users->on_write(pass->users->ctx, 0, 0, err) : rc;
     }
     json_decref(list);
-    json_decref(in_source);
     return rc;
 }
 
 static int write_changes(struct copy_users *users, struct buffer changes, struct ms_err *err)
 {
-    const struct pass pass = {users, users->user_names, users->role_names, json_object()};
+    const struct pass pass = {.users = users,
+                              .old_users = users->user_names,
+                              .old_roles = users->role_names,
+                              .source_users = json_object(),
+                              .source_roles = json_object(),
+                              .grants = json_object()};
     json_t *status = NULL;
     struct bytes encoded;
     int rc = client_call(users->sink->client, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(),
@@ -464,10 +455,10 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     users->source_has_auth = false;
     users->user_names = json_object();
     users->role_names = json_object();
-    rc = rc == MS_OK ? collect_grants(changes, pass.grants, err) : rc;
+    rc = rc == MS_OK ? collect_source(&pass, changes, err) : rc;
     /* Delete first, because deleting the root role also revokes it from the copied users. */
-    rc = rc == MS_OK ? delete_extras(&pass, true, changes, err) : rc;
-    rc = rc == MS_OK ? delete_extras(&pass, false, changes, err) : rc;
+    rc = rc == MS_OK ? delete_extras(&pass, true, err) : rc;
+    rc = rc == MS_OK ? delete_extras(&pass, false, err) : rc;
     for (uint64_t done = 0; rc == MS_OK && buffer_take_frame(&changes, &encoded); done++) {
         char name[MS_AUTH_NAME_BYTES_MAX + 1];
         struct ms_auth_change change;
@@ -491,6 +482,8 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     }
     json_decref(pass.old_users);
     json_decref(pass.old_roles);
+    json_decref(pass.source_users);
+    json_decref(pass.source_roles);
     json_decref(pass.grants);
     json_decref(status);
     return rc;
