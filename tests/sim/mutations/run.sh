@@ -3,6 +3,9 @@
 #
 #   run.sh --cc "COMPILE" --link "LINK" [--libs "LIBS"] [--from DIR] [--args "ARGS"] [--seeds N]
 #          [--timeout S] [--only "NAME..."] [--unit DIR] OBJECT...
+#   run.sh --check MUTATION-FILE...
+#
+# With --check, the script only verifies that each mutation still applies. It builds nothing.
 #
 # The OBJECTs make up the test program. The mutated source file is compiled with COMPILE and replaces
 # its object. It is linked first, so that it also overrides a member of an archive.
@@ -23,6 +26,42 @@
 set -u
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
+
+# Reads the mutation in file $1 into the variables file, find and replace, and splits the source
+# file into the text `before` and `after` the quoted text. Fails unless that text occurs exactly once.
+# The source is searched with =~, because ${content#*"$find"} takes quadratic time.
+match_mutation() {
+    local LC_ALL=C text content
+    IFS= read -r -d '' text <"$1"
+    [[ ${text%$'\n'} =~ $'\n--- '([^$'\n']+)$'\n'(.+)$'\n+++\n'(.+) ]] || return 1
+    file=${BASH_REMATCH[1]} find=${BASH_REMATCH[2]} replace=${BASH_REMATCH[3]}
+    [ -f "$root/$file" ] || return 1
+    IFS= read -r -d '' content <"$root/$file"
+    [[ $content =~ "$find"(.*) ]] || return 1
+    after=${BASH_REMATCH[1]}
+    before=${content:0:${#content}-${#find}-${#after}}
+    [[ $after != *"$find"* ]]
+}
+
+# Applies the mutation in file $1, writes the result to $2, and prints the source file's name.
+mutate() {
+    local file find replace before after
+    match_mutation "$1" || return 1
+    printf '%s' "$before$replace$after" >"$2"
+    echo "$file"
+}
+
+if [ "${1:-}" = --check ]; then
+    shift
+    status=0
+    for path in "$@"; do
+        match_mutation "$path" && continue
+        echo "$path does not apply: its text must occur exactly once in the source file that it names"
+        status=1
+    done
+    exit $status
+fi
+
 cc="" link="" libs="" from=$here args="" seeds=2000 timeout=120 only="" unit=""
 while [ $# -gt 0 ]; do
     case $1 in
@@ -47,23 +86,6 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$root" || exit 2
 first=${MS_SEED:-1} # Use the same seeds in every run, unless MS_SEED is set.
-
-# Applies the mutation in file $1, writes the result to $2, and prints the source file's name.
-mutate() {
-    local text rest file find replace content tail
-    text=$(cat "$1")
-    rest=${text#*$'\n--- '}
-    file=${rest%%$'\n'*}
-    rest=${rest#*$'\n'}
-    find=${rest%%$'\n+++\n'*}
-    replace=${rest#*$'\n+++\n'}
-    [ -f "$file" ] && [ -n "$find" ] && [ "$replace" != "$rest" ] || return 1
-    content=$(cat "$file")
-    tail=${content#*"$find"}
-    [ "$tail" != "$content" ] && [ "${tail#*"$find"}" = "$tail" ] || return 1
-    printf '%s\n' "${content%%"$find"*}$replace$tail" >"$2"
-    echo "$file"
-}
 
 # Succeeds if the unchanged code passes seed $2 with the arguments $1. A success is cached.
 passes_unchanged() {
