@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import {rmSync, writeFileSync} from 'node:fs';
 
 import {scenario} from './fixture.mjs';
+import {eventually} from './nodes.mjs';
 
 const panelOf = (page) => page.getByRole('region', {name: 'Cluster health'});
 
@@ -105,3 +106,15 @@ scenario('the age of the last backup is shown, and an overdue one is marked', as
     await see('overdue', panelOf(page));
     await inspect('health-backup');
 }, {requestsFail: true});
+
+scenario('a standby is shown as read-only until it is promoted', async (tools) => {
+    const {page, node, open, see, inspect} = tools;
+    const text = 'This cluster is a read-only standby.';
+
+    await eventually(() => node.ctl('mirror', 'demote'));
+    await open('#keys');
+    await see(text);
+    await inspect('health-standby');
+    await node.ctl('mirror', 'promote');
+    await page.getByText(text).waitFor({state: 'detached'});
+});

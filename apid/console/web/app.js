@@ -71,10 +71,20 @@ function securityWarning({node}) {
             'authentication, so anyone who can reach it can read and change all data.');
 }
 
+function standbyNotice({node}) {
+    if (!node?.metrics.sum('standby')) return null;
+    return notice('warn', 'This cluster is a read-only standby.', 'It rejects changes of keys, ',
+        'leases, users and roles until it is promoted.',
+        node.metrics.sum('standby_inconsistent') > 0 &&
+            ' A copy is incomplete, so keys can be missing or outdated.',
+        node.metrics.sum('standby_diverged') > 0 &&
+            ' Its source has lost changes, so the mirror has stopped.');
+}
+
 function drawStatus() {
     render(byId('node'), statusBadge(monitor));
     render(byId('health'), healthPanel({isLanding: shown.screen === SCREENS[0]}));
-    render(byId('banner'), securityWarning(monitor));
+    render(byId('banner'), standbyNotice(monitor), securityWarning(monitor));
 }
 
 function switchTheme() {
