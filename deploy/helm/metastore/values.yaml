@@ -43,6 +43,7 @@ bootstrap: auto
 logLevel: info
 logFormat: text
 # More options for metastore, for example: ["--history-retention=1h"]
+# deploy/docs/zones.md shows how to give each member its own zone and leader priority.
 extraArgs: []
 # More environment variables, volumes and mounts for the members, in the format of a pod.
 extraEnv: []
