@@ -87,7 +87,10 @@ enum ms_mirror_action {
     MS_MIRROR_WRITE = 3,
     MS_MIRROR_STAGE = 4, /* stores the keys for a later MS_MIRROR_WRITE */
     MS_MIRROR_AUTH = 5,  /* changes a user or a role, and sets MS_STANDBY_COPYING_USERS */
-    /* turns any cluster into a standby that has no source cluster yet; the data is kept */
+    /*
+     * Turns any cluster into a standby, and keeps its data. Only a mirror of the source cluster in
+     * `position` can then attach. If that source ID is 0, no mirror can attach.
+     */
     MS_MIRROR_DEMOTE = 6,
     /*
      * Makes a consistent standby writable. Its revision is raised above `floor` and above the

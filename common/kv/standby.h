@@ -40,9 +40,10 @@ enum ms_standby_flag {
     MS_STANDBY_COPYING_USERS = 2, /* the copy of the users and roles is incomplete */
     /* the source cluster has lost changes that were already copied to the standby */
     MS_STANDBY_DIVERGED = 4,
+    MS_STANDBY_DEMOTED = 8, /* no mirror has attached since the cluster was demoted */
 };
 #define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)
-#define MS_STANDBY_FLAGS        (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED)
+#define MS_STANDBY_FLAGS        (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED | MS_STANDBY_DEMOTED)
 
 /*
  * The mirror's progress in copying the source cluster. The position is written atomically with the

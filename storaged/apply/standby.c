@@ -186,13 +186,12 @@ int apply_standby_write_staged(struct apply_step *step, uint32_t *sub)
 static bool may_attach(const struct apply_step *step, const struct ms_import_mirror *mirror)
 {
     const struct ms_standby *standby = &step->apply->standby;
-    const uint64_t source_id = standby->position.source_id;
 
     if (standby->role == MS_STANDBY_NEVER) {
         return step->meta->keys == 0;
     }
     return standby->role == MS_STANDBY_ACTIVE &&
-           (source_id == 0 || source_id == mirror->position.source_id) &&
+           standby->position.source_id == mirror->position.source_id &&
            (standby->position.flags & MS_STANDBY_DIVERGED) == 0;
 }
 
@@ -334,7 +333,7 @@ static void attach(struct apply_step *step, const struct ms_import_mirror *mirro
     struct ms_standby_position *position = &step->apply->standby.position;
 
     become_standby(step, mirror);
-    if (position->source_id == 0) {
+    if (position->source_id == 0 || (position->flags & MS_STANDBY_DEMOTED) != 0) {
         *position = (struct ms_standby_position){.source_id = mirror->position.source_id,
                                                  .flags = MS_STANDBY_INCONSISTENT};
     }
@@ -347,7 +346,9 @@ static void demote(struct apply_step *step, const struct ms_import_mirror *mirro
 
     become_standby(step, mirror);
     *position = (struct ms_standby_position){.mirror_id = mirror->position.mirror_id,
-                                             .flags = position->flags & MS_STANDBY_INCONSISTENT};
+                                             .source_id = mirror->position.source_id,
+                                             .flags = MS_STANDBY_DEMOTED |
+                                                      (position->flags & MS_STANDBY_INCONSISTENT)};
 }
 
 static void promote(struct apply_step *step, const struct ms_import *import)

@@ -128,10 +128,13 @@ const struct ctl_command ctl_commands[] = {
      "the history is compacted, and all leases start their TTL. Exits with status 4\n"
      "if a copy is incomplete.\n",
      .run_data = ctl_mirror_promote},
-    {{"mirror", "demote", 0, 0, "mirror demote", .options = OPTIONS_DATA},
-     "make a cluster a read-only standby without a source",
-     "After a demotion, a mirror from any source may overwrite the cluster's data.\n"
-     "Until then, promote undoes the demotion.\n",
+    {{"mirror", "demote", 0, 0, "mirror demote [--from URLS]",
+      .options = OPTIONS_DATA | OPTIONS_SOURCE},
+     "make a cluster a read-only standby",
+     "--from names the future source, whose cluster ID is recorded. Only a mirror from\n"
+     "that cluster may overwrite the data. Without --from, every mirror is rejected.\n"
+     "Until a mirror starts, promote undoes the demotion.\n"
+     "  metastorectl mirror demote -e db1:9121 --from dr1:9121,dr2:9121\n",
      .run_data = ctl_mirror_demote},
     /*
      * This row must come after the other `mirror` rows, because a row without a subcommand matches
@@ -141,8 +144,8 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTIONS_DATA | OPTIONS_SOURCE | OPTION(ONCE) | OPTION(INTERVAL)},
      "copy another cluster to a standby continuously",
      "With --from, the cluster at --endpoints becomes a read-only standby. It must be\n"
-     "empty, demoted, or a standby of this source. The mirror resumes at the position\n"
-     "that the standby has stored, retries outages, and stops on SIGINT or SIGTERM.\n"
+     "empty or a standby of this source (see mirror demote). The mirror resumes at the\n"
+     "standby's stored position, retries outages, and stops on SIGINT or SIGTERM.\n"
      "With --once, it exits when it has caught up. It exits with status 4 if it is\n"
      "fenced, or if the standby does not belong to the source.\n"
      "  metastorectl mirror --from db1:9121,db2:9121 -e dr1:9121,dr2:9121\n",

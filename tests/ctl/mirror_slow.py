@@ -7,7 +7,8 @@ import threading
 import time
 import unittest
 
-from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, as_export, b64, needs_etcd, until
+from fixture import (COMPACTED, CONDITION, CTL, DEAD_URL, FAILED, NOT_FOUND, UNAVAILABLE, USAGE, as_export, b64,
+                     needs_etcd, until)
 from mirror_fixture import MirrorCase
 from proxy import grpc_error, proxy
 
@@ -210,7 +211,7 @@ class Sources(MirrorCase):
         self.ctl("put", "/own", "")
         self.once(status=CONDITION)
         self.assertIn("already has 1 keys", self.stderr)
-        self.ctl("mirror", "demote")
+        self.ctl("mirror", "demote", "--from", self.source.url)
         self.once()
         self.assert_mirrored()
         self.once("-e", self.source.url, source=self.node.url, status=CONDITION)
@@ -228,10 +229,37 @@ class Sources(MirrorCase):
         self.once()
         self.ctl("mirror", "promote")
         self.ctl("put", "/k", "same")
-        self.ctl("mirror", "demote")
+        self.ctl("mirror", "demote", "--from", self.source.url)
         self.once()
         self.assertEqual(self.json("get", "/k")[0]["version"], 1)
         self.assert_mirrored()
+
+    def test_a_demoted_cluster_accepts_only_the_source_that_was_named(self):
+        wrong, = self.start_cluster(1)
+        self.start_pair()
+        self.at_source("put", "/source", "")
+        for source, status in ((DEAD_URL, UNAVAILABLE), (self.node.url, USAGE)):
+            self.ctl("mirror", "demote", "--from", source, status=status)
+            self.ctl("put", "/own", "")
+
+        self.ctl("mirror", "demote")
+        self.once(status=CONDITION)
+        self.assertIn("demoted without a source", self.stderr)
+
+        source_id = self.json("mirror", "demote", "--from", self.source.url)[0]["source_cluster_id"]
+        self.ctl("mirror", "demote", "--from", self.node.url, status=USAGE)
+        self.kill(self.node)
+        self.node = self.restart(self.node)
+        self.once(source=wrong.url, status=CONDITION)
+        self.assertRegex(self.stderr, f"standby of cluster {source_id}, but the source is .*check --from")
+        self.assertEqual(self.raw("list"), "/own")
+        self.assertIn(f"waiting for a mirror from cluster {source_id}", self.ctl("status"))
+
+        mirror = self.follow()
+        self.assert_mirrored()
+        self.ctl("mirror", "demote", "--from", self.source.url)
+        self.expect(mirror, "fenced: the target has been demoted")
+        self.assertEqual(mirror.status(), CONDITION)
 
     def test_a_source_that_has_lost_its_data_does_not_overwrite_the_standby(self):
         """The new source has the same cluster ID. It is first behind the standby, and later ahead of it."""
@@ -253,7 +281,7 @@ class Sources(MirrorCase):
             self.once(status=CONDITION)
             self.assertIn("source has lost changes", self.stderr)
             self.assertEqual((self.raw("get", "/k"), self.standby()["diverged"]), ("original", True))
-        self.ctl("mirror", "demote")
+        self.ctl("mirror", "demote", "--from", self.source.url)
         self.once()
         self.assertEqual(self.content(), self.content("-e", self.source.url))
 
@@ -375,6 +403,10 @@ class Behavior(MirrorCase):
 
         mirror = self.follow("--from-user=mirror:m", "--user=mirror:m")
         self.ctl("get", "/app/k", status=FAILED)
+        self.once("--from-user=mirror:wrong", "--user=mirror:m", status=FAILED)
+        self.assertIn(f"{self.source.url} rejected the login of --from-user: authentication failed", self.stderr)
+        self.once("--from-user=mirror:m", "--user=mirror:wrong", status=FAILED)
+        self.assertIn(f"{self.node.url} rejected the login of --user: authentication failed", self.stderr)
         self.ctl("--user=alice:a", "mirror", "promote", status=FAILED)
         self.assertIn("root role", self.stderr)
         token = self.call("auth/authenticate", name="alice", password="a")["token"]

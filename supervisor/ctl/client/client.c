@@ -281,6 +281,13 @@ static int log_in(struct client *client, enum client_call kind, struct ms_instan
     if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
         rc = MS_OK;
     }
+    /* A command can log in to two clusters, so the error must say which of them it came from. */
+    if (rc == MS_EINVAL && message_error_has(err, "authentication failed")) {
+        const struct ms_err why = *err;
+
+        (void)ms_err_set(err, rc, 0, "%s rejected the login of %s: %s",
+                         client->endpoints[client->current], client->options.user_option, why.text);
+    }
     client->needs_login = rc != MS_OK;
     return rc;
 }

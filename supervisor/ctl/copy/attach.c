@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "supervisor/ctl/copy/standby.h"
 
-#define DEMOTE_ADVICE "run \"metastorectl mirror demote\" on it first"
+#define DEMOTE_ADVICE "run \"metastorectl mirror demote --from URLS\" on it first"
 
 /* The history check compares at most this many changes of the last copied revision. */
 #define CHANGES_COMPARED_MAX 16
@@ -32,7 +32,8 @@ static int check_still_attached(const struct copy_attachment *attachment,
 
     if (standby->role == MS_STANDBY_PROMOTED) {
         reason = "the standby has been promoted";
-    } else if (standby->position.source_id == 0) {
+    } else if (standby->role == MS_STANDBY_NEVER ||
+               (standby->position.flags & MS_STANDBY_DEMOTED) != 0) {
         reason = "the target has been demoted or replaced";
     } else if (standby->position.mirror_id != attachment->mirror_id) {
         reason = "another mirror has taken over the standby";
@@ -52,11 +53,16 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
                           "the target has been promoted; to overwrite its data with the "
                           "source's, " DEMOTE_ADVICE);
     }
-    if (position->source_id != 0 && position->source_id != source_id) {
+    if (standby->role == MS_STANDBY_ACTIVE && position->source_id == 0) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target was demoted without a source; to overwrite its data with "
+                          "this source's, " DEMOTE_ADVICE);
+    }
+    if (standby->role == MS_STANDBY_ACTIVE && position->source_id != source_id) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the target is a standby of cluster %" PRIx64 ", but the source is "
-                          "cluster %" PRIx64 "; a restored source also has a new ID. To "
-                          "overwrite the target with this source, " DEMOTE_ADVICE,
+                          "cluster %" PRIx64 "; check --from. A restored source also has a new "
+                          "ID. To overwrite the target with this source, " DEMOTE_ADVICE,
                           position->source_id, source_id);
     }
     if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
@@ -106,12 +112,33 @@ static int check_source(struct client *client, const struct copy_standby *target
     if (may_be_target && source.state.position.mirror_id == target->state.position.mirror_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster");
     }
-    if (source.state.position.source_id != 0 ||
+    if ((source.state.position.flags & MS_STANDBY_DEMOTED) == 0 ||
         (source.state.position.flags & MS_STANDBY_INCONSISTENT) != 0) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the source is itself a standby; promote it first, or mirror its source");
     }
     return MS_OK;
+}
+
+int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err)
+{
+    struct copy_standby target = {.revision = 0};
+    struct page source = {.revision = 0};
+    int rc = copy_standby_read(copier->sink.client, &target, err);
+
+    if (rc == MS_OK) {
+        rc = copy_source_probe(&copier->source, &source, err);
+    }
+    *source_id = source.cluster_id;
+    if (rc != MS_OK || source.cluster_id != target.cluster_id) {
+        return rc;
+    }
+    if (target.state.role != MS_STANDBY_ACTIVE) {
+        return copier_check_distinct(copier, err);
+    }
+    rc = check_source(copier->source.client, &target, source.cluster_id, err);
+    /* During a switchover, the future source is still a standby. */
+    return rc == MS_EBUSY ? MS_OK : rc;
 }
 
 int copy_attach(struct copy_attachment *attachment, struct ms_err *err)

@@ -17,6 +17,12 @@ struct copy_attachment {
 };
 
 /*
+ * Reads the cluster ID of a future source, and leaves the standby state unchanged. Returns
+ * MS_EUSAGE if the source is the target itself, or the errors of copy_standby_call().
+ */
+int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err);
+
+/*
  * Attaches the mirror. This increments the standby's epoch, which makes the standby reject all
  * delayed writes of earlier attachments. Stores the new epoch and the standby's position in the
  * copier's sink. Returns the errors of client_call(), or:

@@ -21,7 +21,7 @@ data_command_fn ctl_mirror;
 /* Runs `mirror promote`: makes a standby writable. */
 data_command_fn ctl_mirror_promote;
 
-/* Runs `mirror demote`: makes a cluster a standby without a source. */
+/* Runs `mirror demote`: makes a cluster a standby that only the source in --from may overwrite. */
 data_command_fn ctl_mirror_demote;
 
 #endif

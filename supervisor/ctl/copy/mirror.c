@@ -351,8 +351,12 @@ static int attempt(struct mirror *mirror, struct ms_err *err)
 static bool is_permanent(int status, const struct ms_err *err)
 {
     if (status == MS_EINVAL) {
-        /* A full or corrupt cluster accepts writes again after it has been repaired. */
-        return !message_error_has(err, "space") && !message_error_has(err, "corrupt");
+        /*
+         * A full or corrupt cluster accepts writes again after it has been repaired. The error of a
+         * login includes a host name, which can contain these words.
+         */
+        return message_error_has(err, "authentication failed") ||
+               (!message_error_has(err, "space") && !message_error_has(err, "corrupt"));
     }
     if (status == MS_EPERM) {
         /*

@@ -4,10 +4,12 @@
 #include "supervisor/ctl/copy/standby.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/random.h>
 
 #include "common/clock.h"
+#include "supervisor/ctl/copy/attach.h"
 #include "supervisor/ctl/copy/commands.h"
 
 static enum v3_call_id method_of(enum ms_mirror_action action)
@@ -109,18 +111,42 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
     return MS_OK;
 }
 
+static int read_source_id(struct command_context *ctx, uint64_t *source_id, struct ms_err *err)
+{
+    struct copy_source_login login = {.client.channel = NULL};
+    const struct copy_source source = {&login.client, bytes_of("")};
+    struct copier copier;
+    int rc = copy_source_login_init(&login, ctx->arguments, err);
+
+    copier_init(&copier, &source, &ctx->client);
+    if (rc == MS_OK) {
+        rc = copy_attach_identify_source(&copier, source_id, err);
+    }
+    copier_fini(&copier);
+    client_fini(&login.client);
+    return rc;
+}
+
 int ctl_mirror_demote(struct command_context *ctx, struct ms_err *err)
 {
     struct ms_import request = {.mirror.action = MS_MIRROR_DEMOTE};
     struct copy_standby standby = {.revision = 0};
+    uint64_t *source_id = &request.mirror.position.source_id;
     int rc = copy_standby_new_id(&request.mirror.position.mirror_id, err);
 
+    if (rc == MS_OK) {
+        rc = arguments_has(ctx->arguments, OPTION_FROM)
+                 ? read_source_id(ctx, source_id, err)
+                 : arguments_forbid(ctx->arguments, OPTIONS_SOURCE, "a demotion without --from",
+                                    err);
+    }
     if (rc == MS_OK) {
         rc = copy_standby_call(&ctx->client, &request, &standby, err);
     }
     if (rc == MS_OK) {
-        output_fields(&ctx->output, json_pack("{ss so}", "state", "demoted", "revision",
-                                              message_number(standby.revision)));
+        output_fields(&ctx->output, json_pack("{ss so so}", "state", "demoted", "revision",
+                                              message_number(standby.revision), "source_cluster_id",
+                                              json_sprintf("%" PRIx64, *source_id)));
     }
     return rc;
 }

@@ -89,6 +89,27 @@ Test(apply_standby, only_the_mirror_of_the_current_epoch_can_write)
     for_each_engine(run_fencing);
 }
 
+static void run_demotion(struct machine *m)
+{
+    const struct ms_import_mirror no_source = {.action = MS_MIRROR_DEMOTE};
+    const struct ms_import_mirror other_source = {
+        .action = MS_MIRROR_ATTACH, .epoch = 3, .position.source_id = SOURCE_ID + 1};
+
+    prepare(m);
+    cr_assert_eq(apply_mirror(m, no_source, NULL), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 2, 0, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_DEMOTE, 0, 0, NULL), MS_RESULT_OK);
+    machine_reopen(m);
+    cr_assert_eq(apply_mirror(m, other_source, NULL), MS_RESULT_FENCED);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 3, 0, NULL), MS_RESULT_OK);
+    cr_assert_eq(apply_standby(m->apply)->position.flags, MS_STANDBY_INCONSISTENT);
+}
+
+Test(apply_standby, only_the_source_that_a_demotion_names_can_attach)
+{
+    for_each_engine(run_demotion);
+}
+
 static void run_staging(struct machine *m)
 {
     prepare(m);
