@@ -335,7 +335,10 @@ static void set_copy(struct store_node *node, bool is_copy)
     }
     node->parts.quarantine.is_copy = is_copy;
     if (quarantine_set_copy(node->options.config, is_copy, &err) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "cannot record whether the state came from another member", &err);
+        ms_log_err(MS_LOG_WARN,
+                   "cannot update the marker file that records whether this member's "
+                   "state was copied from another member",
+                   &err);
     }
 }
 

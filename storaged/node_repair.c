@@ -203,7 +203,9 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
     next.index = file->index;
     next.term = file->term;
     if (quarantine_store(node->options.config, &next, &cause) != MS_OK) {
-        ms_log_err(MS_LOG_ERROR, "cannot record the snapshot for the repair", &cause);
+        ms_log_err(MS_LOG_ERROR,
+                   "cannot record which snapshot will replace this member's diverged state",
+                   &cause);
         require_newer_snapshot(node);
         return MS_OK;
     }

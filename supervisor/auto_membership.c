@@ -195,7 +195,8 @@ static int discard(struct supervisor *s, struct ms_err *err)
     int rc;
 
     ms_log(MS_LOG_WARN,
-           "deleting the obsolete data of this node's removed member, in order to join again",
+           "this node was removed from the cluster; deleting the obsolete data so that the "
+           "node can join as a new member",
            MS_F_STR("data_dir", s->config.node_dir));
     rc = removal_discard(&s->datadir, &s->config, err);
     reload_reset_config(&s->options->config, &s->config);
@@ -212,7 +213,8 @@ static int take_step(struct wait *wait, const struct removal *removal, struct ms
     }
     if (removal->is_removed && step == MS_OFFLINE_STEP_RESUME) {
         ms_log_plain(MS_LOG_WARN,
-                     "starting the removed member, because the cluster still lists it");
+                     "this node is marked as removed, but the cluster still lists it as a "
+                     "member; starting it with its existing data");
         return removal_clear(&s->config, err);
     }
     if (!removal->is_removed && step == MS_OFFLINE_STEP_BOOTSTRAP && !s->config.join) {

@@ -145,7 +145,7 @@ int ms_listen_urls_check(const struct ms_config *config, struct ms_err *err)
         (strcmp(config->listen, MS_DEFAULT_LISTEN) != 0 ||
          config->port != strtoull(MS_DEFAULT_PORT, NULL, 10))) {
         return ms_err_set(err, MS_EUSAGE, 0,
-                          "option --listen-client-urls replaces --listen and --port; remove them");
+                          "option --listen-client-urls cannot be used with --listen or --port");
     }
     for (size_t i = 0; rc == MS_OK && i < sizeof(options) / sizeof(options[0]); i++) {
         rc = check_list(&options[i], err);

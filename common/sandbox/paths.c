@@ -160,7 +160,9 @@ void ms_sandbox_exit_if_outdated(void)
 {
     for (size_t i = 0; allowed.is_enforced && i < allowed.count; i++) {
         if (is_replaced(&allowed.paths[i])) {
-            ms_log(MS_LOG_INFO, "restarting to get access to a replaced file",
+            ms_log(MS_LOG_INFO,
+                   "restarting the worker, because its sandbox does not allow access to a "
+                   "file that was created or replaced after the worker started",
                    MS_F_STR("path", allowed.paths[i].path));
             _exit(MS_EXIT_SANDBOX);
         }

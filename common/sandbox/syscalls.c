@@ -319,12 +319,16 @@ int ms_syscalls_reject_next(int listener, uint32_t *out_number, struct ms_err *e
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) {
         return errno == ENOENT || errno == EINTR
                    ? MS_EAGAIN
-                   : ms_err_set(err, MS_EIO, errno, "cannot read a blocked system call");
+                   : ms_err_set(
+                         err, MS_EIO, errno,
+                         "cannot receive the seccomp notification for a blocked system call");
     }
     response.id = call.id;
     while (ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response) != 0 && errno != ENOENT) {
         if (errno != EINTR) {
-            return ms_err_set(err, MS_EIO, errno, "cannot reject a blocked system call");
+            return ms_err_set(
+                err, MS_EIO, errno,
+                "cannot respond to the seccomp notification for a blocked system call");
         }
     }
     *out_number = (uint32_t)call.data.nr;

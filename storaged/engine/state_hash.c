@@ -121,7 +121,9 @@ static int replace_base(struct hasher *hasher, const struct engine_rev *rev, str
 {
     if (has_live_base(hasher)) {
         if (hasher->dead_count == STATE_HASH_DEAD_MAX) {
-            return ms_err_set(err, MS_EFULL, 0, "physical compaction is too far behind");
+            return ms_err_set(
+                err, MS_EFULL, 0,
+                "cannot hash the state: too many compacted key versions have not been deleted yet");
         }
         if (MS_ARRAY_RESERVE(&hasher->dead, &hasher->dead_capacity, hasher->dead_count + 1) !=
             MS_OK) {

@@ -300,7 +300,8 @@ int bolt_writer_finish(struct bolt_writer *writer, struct ms_err *err)
 
     if (writer->output != NULL && writer->next_page != writer->layout->root_page) {
         return ms_err_set(err, MS_ECORRUPT, 0,
-                          "the content of a bbolt file changed between passes");
+                          "cannot write a snapshot in etcd's format: its size differs from "
+                          "the size computed in advance");
     }
     qsort(writer->buckets, writer->bucket_count, sizeof(*writer->buckets), compare_buckets);
     writer->leaf_flags = BOLT_LEAF_BUCKET;

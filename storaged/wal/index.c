@@ -134,7 +134,8 @@ int wal_batch_apply(const struct wal_batch *batch, struct log_state *state,
             wal_summary_add_entries(summary, record.entry.index, 1);
         } else if (record.type == WAL_RECORD_CONF) {
             if (summary->conf_count == WAL_BATCH_CONFS_MAX) {
-                return ms_err_set(err, MS_ECORRUPT, 0, "too many configurations in a batch");
+                return ms_err_set(err, MS_ECORRUPT, 0,
+                                  "a WAL batch has too many cluster configuration records");
             }
             summary->confs[summary->conf_count++] = record.conf.index;
         }

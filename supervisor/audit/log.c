@@ -167,7 +167,8 @@ static void finish_job(struct audit_log *log)
         ms_log_err(MS_LOG_ERROR, "audit log lines might not be durable", &job->sync_err);
     }
     if (job->open_err.status != MS_OK) {
-        ms_log_err(MS_LOG_ERROR, "the previous audit log file stays in use", &job->open_err);
+        ms_log_err(MS_LOG_ERROR, "cannot reopen the audit log; still writing to the previous file",
+                   &job->open_err);
     }
     if (job->write_err.status != MS_OK) {
         count_dropped(log, discard(job->lines), job->write_err.text);

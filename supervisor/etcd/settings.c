@@ -141,7 +141,9 @@ int etcd_settings_set(struct etcd_settings *settings, const struct etcd_flag *fl
     const char *expected = parse_value(settings, flag->type, value, &setting);
 
     if (settings->is_full) {
-        return ms_err_set(err, MS_EUSAGE, 0, "the options are too long at --%s", flag->name);
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "cannot store option --%s: the options are too long in total",
+                          flag->name);
     }
     if (expected != NULL) {
         return ms_err_set(err, MS_EUSAGE, 0, "option %s must be %s, not \"%.64s\"", origin,

@@ -201,7 +201,8 @@ static void load(struct event_recorder *recorder, node_id node)
 
     event_history_init(&recorder->history, recorder->page, node);
     if (rc == MS_EIO) {
-        ms_log_err(MS_LOG_WARN, "earlier events are not available", &err);
+        ms_log_err(MS_LOG_WARN, "cannot load the event history; earlier events are not available",
+                   &err);
     } else if (corrupt_slots > 0) {
         ms_log(MS_LOG_WARN, "discarded corrupt entries of the event history",
                MS_F_STR("data_dir", recorder->job.dir), MS_F_U64("entries", corrupt_slots));

@@ -233,7 +233,7 @@ static int finish_file(struct backup_job *job, struct ms_err *err)
     }
     rc = verifier_check_file(&job->verifier, job->file.fd, job->options->keys, &cause);
     return rc == MS_OK ? MS_OK
-                       : ms_err_set(err, rc, 0, "the backup was not verified and is discarded: %s",
+                       : ms_err_set(err, rc, 0, "cannot verify the backup, so it is discarded: %s",
                                     cause.text);
 }
 

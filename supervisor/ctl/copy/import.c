@@ -126,8 +126,9 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
         rc = end_export(import, err);
     }
     if (rc == MS_OK && import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
-        rc = ms_err_set(err, MS_EINVAL, 0,
-                        "the input is empty, which a complete export never is; export again");
+        rc = ms_err_set(
+            err, MS_EINVAL, 0,
+            "the input is empty, but a complete export has at least one line; export again");
     }
     return rc == MS_OK && import->writes ? batch_flush(&import->batch, err) : rc;
 }

@@ -79,8 +79,8 @@ int copy_sink_raise(struct copy_sink *sink, struct ms_err *err)
 
     if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
         return ms_err_set(err, MS_EVERSION, 0,
-                          "the target cannot take over the source's revisions; it must be a "
-                          "metastore cluster at cluster version 2 or later");
+                          "the target does not support imports from a running cluster; it "
+                          "must be a metastore cluster at cluster version 2 or later");
     }
     return rc == MS_EPERM && message_error_has(err, "permission denied")
                ? ms_err_set(err, rc, 0, "permission denied: the target's user needs the root role")
