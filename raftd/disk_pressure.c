@@ -80,9 +80,9 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns the disk space level of the quorum. The level is full if the members with a full disk are
- * needed for a quorum, and low if the members that are short of space are needed. This node must be
- * the leader.
+ * Returns MS_LOG_SPACE_OK if a quorum of the members has enough disk space. Returns
+ * MS_LOG_SPACE_FULL if full disks leave too few members for a quorum, and MS_LOG_SPACE_LOW
+ * otherwise. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -19,7 +19,7 @@ enum scope {
     SCOPE_COUNT
 };
 
-/* Totals over all queues of login attempts from one network, subnet or client address. */
+/* Counts the login queues and the failed logins of one network, subnet or client address. */
 struct origin {
     struct ms_id_node node; /* node.id is the hash of the address prefix */
     size_t queue_count;

@@ -1,14 +1,15 @@
 /*
  * Limits the total memory of requests, the time to receive a request, and the idle time of
- * connections. A periodic check enforces all three limits. It runs shortly after any activity.
+ * connections. One check enforces all three limits. It runs shortly after any network activity, and
+ * periodically while the server is idle.
  *
  * A request uses memory from its first byte until its response is sent. libh2o does not notify apid
  * of incomplete requests, so each check adds up the sizes of all requests.
  *
  * If the total exceeds half of the memory limit, incomplete requests that arrive slowly are
  * rejected. If the total exceeds the whole limit, any incomplete request can be rejected. The check
- * rejects the requests of the oldest connection first, and stops once the total fits. It skips
- * connections that use less than an equal share of the limit.
+ * rejects the requests of the oldest connection first, and stops once the total is below the
+ * exceeded threshold. It skips connections that use less than an equal share of the limit.
  */
 #include "apid/http/request_limits.h"
 

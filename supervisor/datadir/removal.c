@@ -194,8 +194,8 @@ static int discard_directory(const struct ms_config *config, const char *name, s
     }
     if (may_be_redirected(path, config->node_dir)) {
         ms_log(MS_LOG_WARN,
-               "deleting a link but not its target, because it leads through another link in the "
-               "data directory",
+               "deleting a symbolic link but keeping its target: the path to the target passes "
+               "through an untrusted link in the data directory",
                MS_F_STR("link", path));
         return directories_remove(path, err);
     }

@@ -27,9 +27,10 @@ enum credentials_purpose {
 };
 
 /*
- * Gets the credentials for a login. The password comes from the first of these that is given: the
- * password options on the command line, NAME:PASSWORD, the password variable, the password file
- * variable, or a prompt. Returns MS_EUSAGE if the password is missing or cannot be read.
+ * Gets the credentials for a login. The password comes from --password or --password-file if either
+ * is given. Next, --user NAME:PASSWORD is tried, and then the environment variables of the two
+ * password options. The last resort is a prompt. Returns MS_EUSAGE if the password is missing or
+ * cannot be read.
  */
 int credentials_load(struct credentials *out, const struct arguments *arguments,
                      enum credentials_purpose purpose, struct ms_err *err);

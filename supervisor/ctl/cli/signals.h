@@ -16,9 +16,9 @@
 int ctl_signals_open(int *out_fd, struct ms_err *err);
 
 /*
- * Extends the descriptor returned by ctl_signals_open() to all other signals that would terminate
- * the process. SIGKILL and the signals for hardware faults are excluded. If with_child is true,
- * SIGCHLD is added too.
+ * Makes the signalfd from ctl_signals_open() report every signal that would terminate the process,
+ * except SIGKILL and the signals for hardware faults. If with_child is true, it also reports
+ * SIGCHLD.
  */
 int ctl_signals_extend(int fd, bool with_child, struct ms_err *err);
 

@@ -59,11 +59,12 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
                           "this source's, " DEMOTE_ADVICE);
     }
     if (standby->role == MS_STANDBY_ACTIVE && position->source_id != source_id) {
-        return ms_err_set(err, MS_EBUSY, 0,
-                          "the target is a standby of cluster %" PRIx64 ", but the source is "
-                          "cluster %" PRIx64 "; check --from. A restored source also has a new "
-                          "ID. To overwrite the target with this source, " DEMOTE_ADVICE,
-                          position->source_id, source_id);
+        return ms_err_set(
+            err, MS_EBUSY, 0,
+            "the target is a standby of cluster %" PRIx64 ", but the source is "
+            "cluster %" PRIx64 ". Either --from is wrong, or the source was "
+            "restored from a backup. To overwrite the target with this source, " DEMOTE_ADVICE,
+            position->source_id, source_id);
     }
     if ((position->flags & MS_STANDBY_DIVERGED) != 0) {
         return reject_diverged(position->revision, err);
