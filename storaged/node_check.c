@@ -406,8 +406,7 @@ static void publish_alarms(struct store_node *node)
         log_dispute(latest);
     } else if (!latest->disputed && diverged == 0 && check->has_alarms) {
         ms_log_plain(MS_LOG_INFO,
-                     "the CORRUPT alarms of the state check are cleared: no member is considered "
-                     "diverged anymore");
+                     "the CORRUPT alarms are cleared: no member is considered diverged anymore");
     }
     check->is_disputed = latest->disputed;
     check->has_alarms = latest->disputed || diverged > 0;

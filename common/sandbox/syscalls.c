@@ -108,8 +108,8 @@ static const struct {
 #define SKIP_CALL (-1)
 
 /*
- * A rule for one system call. If the arguments meet all conditions, the call is allowed or fails
- * with `error`. Such a failure is not reported to the supervisor.
+ * A rule for one system call. It applies if the arguments meet all conditions. If `error` is 0, the
+ * call is then allowed. Otherwise the call fails with that error, and the supervisor is not told.
  */
 struct rule {
     unsigned roles;
