@@ -20,7 +20,7 @@ CLUSTER_SUITE(divergence);
 #define LOG_DETECTED "this member's state differs from the majority's"
 #define LOG_REPAIRED "replaced the diverged state"
 #define LOG_CORRUPT  "this member's state is corrupt"
-#define LOG_CLEARED  "the CORRUPT alarms of the state check are cleared"
+#define LOG_CLEARED  "the CORRUPT alarms are cleared"
 #define PASSED       "metastore_state_checks_passed_total"
 #define LIST_ALARMS  "{\"action\":\"GET\"}"
 
