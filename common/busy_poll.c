@@ -4,16 +4,16 @@
 #include <sys/param.h>
 
 /*
- * A request that closely follows the previous one raises the score by 1, and a late request lowers
- * it by LATE_PENALTY. From the maximum score, polling continues after two late requests and stops
- * after the third.
+ * Polling requires a score of at least MS_BUSY_POLL_SCORE_MIN. A request that closely follows the
+ * previous one adds 1 to the score, and any other request subtracts LATE_PENALTY. At SCORE_MAX, it
+ * takes three late requests to stop polling.
  */
 #define SCORE_MAX    (2 * MS_BUSY_POLL_SCORE_MIN)
 #define LATE_PENALTY (MS_BUSY_POLL_SCORE_MIN / 2)
 
 /*
- * If yielding the core takes at least LONG_YIELD_NS, polling is suspended for SUSPEND_FACTOR times
- * as long as the yield took. On a busy machine, polling therefore wastes about 1% of a client's
+ * If yielding the CPU takes at least LONG_YIELD_NS, the machine is busy. Polling then pauses for
+ * SUSPEND_FACTOR times the duration of that yield, so that slow yields take up only about 1% of the
  * time.
  */
 #define LONG_YIELD_NS  MS_CLOCK_NS_PER_MS

@@ -5,11 +5,11 @@
  * must be woken on an idle core, which can take longer than the work itself. Polling avoids that
  * delay, but uses CPU time. A loop therefore polls only if all of the following hold:
  *
- * - Exactly one request is in flight. Concurrent requests keep the cores busy without polling. -
- * The recent requests followed each other closely. This identifies a client whose speed is limited
- * by the latency of the node, and excludes slow disks and distant peers. - No other thread has
- * needed the core for long. The loop yields the core between two polls, and suspends polling if it
- * does not get the core back soon.
+ *   - Exactly one request is in flight. Concurrent requests keep the cores busy without polling.
+ *   - The recent requests followed each other closely. This identifies a client whose speed is
+ *     limited by the latency of the node, and excludes slow disks and distant peers.
+ *   - No other thread has needed the core for long. The loop yields the core between two polls, and
+ *     suspends polling if it does not get the core back soon.
  */
 #ifndef METASTORE_COMMON_BUSY_POLL_H
 #define METASTORE_COMMON_BUSY_POLL_H
@@ -20,14 +20,17 @@
 #include "common/clock.h"
 
 /*
- * A request follows the previous one closely if it starts within this time. A loop also polls for
- * at most this time per request.
+ * Polling stops this long after a request has started. Also, a request counts as closely following
+ * the previous one if the two start less than this far apart.
  */
 #define MS_BUSY_POLL_INTERVAL_NS (2 * MS_CLOCK_NS_PER_MS)
-/* Polling starts after this many requests that followed the previous one closely. */
+/*
+ * Score at which polling starts. Each request that starts within MS_BUSY_POLL_INTERVAL_NS of the
+ * previous request adds 1 to the score.
+ */
 #define MS_BUSY_POLL_SCORE_MIN 16u
 
-/* The requests that an event loop handles. */
+/* Counters that describe an event loop's current request load. */
 struct ms_busy_poll_load {
     uint64_t started;   /* a number that changes whenever a request starts */
     uint64_t in_flight; /* number of requests in progress */
@@ -36,7 +39,8 @@ struct ms_busy_poll_load {
 /* The state of one event loop. A zeroed struct never polls. */
 struct ms_busy_poll {
     bool is_enabled;
-    uint32_t score; /* rises if a request closely follows the previous one, and falls otherwise */
+    /* measures how steadily requests arrive in quick succession; polling needs a high score */
+    uint32_t score;
     uint64_t started;
     struct ms_instant started_at;
     struct ms_instant suspended_until;
@@ -50,9 +54,9 @@ bool ms_busy_poll_update(struct ms_busy_poll *poll, struct ms_busy_poll_load loa
                          struct ms_instant now);
 
 /*
- * Records that the loop yielded its core from `begin` until `end`. A long yield means that other
- * threads need the core, so polling is suspended. On a contended core, a thread that sleeps gets to
- * run again sooner than one that yields.
+ * Records that the loop yielded its CPU core from `begin` until `end`. If the yield took long,
+ * other threads are competing for the core, and the loop stops polling for a while. It sleeps
+ * instead, because on a busy core a sleeping thread is scheduled again sooner than a yielding one.
  */
 void ms_busy_poll_record_yield(struct ms_busy_poll *poll, struct ms_instant begin,
                                struct ms_instant end);

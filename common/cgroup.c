@@ -147,8 +147,9 @@ static void lower_to_mount(const struct controller *controller, char *line, bool
     root = next_field(&line, " ");
     root_bytes = strlen(root) > strlen("/") ? strlen(root) : 0;
     /*
-     * If the process's group is outside the mounted subtree, only the limit at the mount point can
-     * be read.
+     * Read the limits of the process's cgroup and its ancestors. A mount may show only part of the
+     * cgroup hierarchy. If the process's cgroup is not in that part, read only the limit of the
+     * cgroup at the mount point.
      */
     lower_to_ancestors(controller, next_field(&line, " "),
                        strncmp(group, root, root_bytes) == 0 ? group + root_bytes : "", limit);

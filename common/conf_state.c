@@ -30,7 +30,10 @@ enum member_offset {
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
      MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
-/* Member flags that appear in the encoded membership, but not in enum ms_conf_flag. */
+/*
+ * Flags that say which optional fields an encoded member has. They share the flags field with enum
+ * ms_conf_flag, and are cleared when the member is decoded.
+ */
 #define FLAG_HAS_NAME      64u
 #define FLAG_HAS_PLACEMENT 128u
 

@@ -71,7 +71,7 @@ struct ms_node_event {
      */
     raft_index index;
     uint64_t duration_ms;
-    char cause[MS_EVENT_CAUSE_BYTES];   /* a word for programs, such as "election_timeout" */
+    char cause[MS_EVENT_CAUSE_BYTES];   /* machine-readable, such as "election_timeout" */
     char worker[MS_EVENT_WORKER_BYTES]; /* the worker that the event is about, or "" */
     char message[MS_EVENT_MESSAGE_BYTES];
 

@@ -17,10 +17,7 @@ enum ms_exit {
     MS_EXIT_ORPHANED = 71, /* the supervisor has exited */
     /* a write or fsync of the Raft log failed; the restarted worker rereads the log from disk */
     MS_EXIT_DISK = 72,
-    /*
-     * storaged only: the memory engine's files must be rebuilt or moved, which the restarted
-     * storaged does
-     */
+    /* storaged only: it needs a restart to rebuild or move the memory engine's files */
     MS_EXIT_MEMORY = 73,
     /* storaged only: out of space; the supervisor keeps restarting it until space is available */
     MS_EXIT_NO_SPACE = 74,

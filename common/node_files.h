@@ -14,6 +14,6 @@
 #define MS_NODE_FILE_QUARANTINE "quarantine"
 #define MS_NODE_FILE_COPIED     "state-copied"
 #define MS_NODE_FILE_EVENTS     "events" /* the event history; not part of the state */
-#define MS_NODE_FILE_ETCD_GUARD "member" /* keeps etcd from starting on the directory */
+#define MS_NODE_FILE_ETCD_GUARD "member" /* file that keeps etcd from using the data directory */
 
 #endif

@@ -35,9 +35,9 @@ struct ms_shm_part {
 };
 
 /*
- * Like ms_shm_map(), but maps `count` memfds of part_bytes each next to each other. The whole
- * mapping is aligned to its size, which must be a power of two. The start of the mapping can then
- * be computed from any pointer into it.
+ * Like ms_shm_map(), but maps `count` memfds into one contiguous address range. Each memfd has the
+ * size part_bytes. The whole mapping is aligned to its size, which must be a power of two. The
+ * start of the mapping can then be computed from any pointer into it.
  */
 int ms_shm_map_parts(const struct ms_shm_part *parts, size_t count, size_t part_bytes, void **out,
                      struct ms_err *err);

@@ -262,8 +262,9 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now)
         const struct member_address *address = find_address(book, conf->members[i].id);
 
         /*
-         * Pass on only the addresses of connected members. The address of a disconnected member
-         * might be stale, and could overwrite a correct address on the receiver.
+         * Broadcast a member's address only while this node is connected to that member. Otherwise
+         * the address might be stale, and the other members might replace a correct address with
+         * it.
          */
         if (address != NULL && !ms_peer_urls_overlap(address->url, conf->members[i].peer_url) &&
             peers_network_is_connected(book->network, address->id)) {

@@ -12,8 +12,8 @@
 #include "raftd/lookup_transport.h"
 
 /*
- * A node's response stays valid for this many heartbeat intervals. The peer transport repeats each
- * request at least once every ten intervals.
+ * A node's response expires after this many heartbeat intervals. A reachable node responds again
+ * well before that, because it is asked at least once every ten intervals.
  */
 #define FRESH_HEARTBEATS 30u
 #define FRESH_MS_MIN     2000u
@@ -38,9 +38,9 @@ struct auto_join {
     uint64_t list_hash;
     bool may_join;
     /*
-     * True if the leader has listed this node as a learner. If the learner later disappears from
-     * the membership, the cluster is being shrunk. This node must then not add itself again,
-     * because it is about to be stopped.
+     * True if the leader has listed this node as a learner. The node then never adds itself to the
+     * membership again. If it is removed later, that means that the cluster is shrinking and the
+     * node is about to be stopped.
      */
     bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */
@@ -146,11 +146,12 @@ static void set_reason(struct auto_join *join, const char *reason)
 }
 
 /*
- * Returns true if this node must run again as the member that was removed. There are two cases:
+ * Returns true if this node, which has recorded its own removal, must resume as a member because
+ * the responder still lists it as one. The responder must be one of the following:
  *
- *   - The leader's membership still contains that member.
- *   - The cluster had two voters. The other voter lost its record of the removal in a power
- *     failure, and needs this node's vote.
+ *   - The leader.
+ *   - The other voter of a two-voter cluster without a leader. That voter lost its record of the
+ *     removal in a power failure, and needs this node's vote.
  */
 static bool is_needed(const struct auto_join *join, const struct auto_response *response)
 {
@@ -363,7 +364,7 @@ static int run(struct auto_join *join, const struct auto_join_fds *fds)
     join->listed_count = join->transport.contact_count;
     uv_update_time(&join->transport.loop);
     join->listens_until_ms = uv_now(&join->transport.loop) + listen_ms;
-    /* The first timeout is chosen so that the timer also fires at listens_until_ms. */
+    /* Shorten the first interval so that one of the timer's ticks falls on listens_until_ms. */
     (void)uv_timer_start(&join->transport.timer, on_timer, (listen_ms - 1) % interval_ms + 1,
                          interval_ms);
     (void)uv_run(&join->transport.loop, UV_RUN_DEFAULT);

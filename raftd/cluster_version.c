@@ -32,8 +32,7 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied)
 
 /*
  * Returns true if there is no leader, or if the leader has been known for less than an election
- * timeout. The cluster version might then be about to rise, because a new leader needs some time to
- * raise it.
+ * timeout. In both cases, the leader may not have had time to raise the cluster version yet.
  */
 static bool leader_is_new(const struct cluster_version *version, struct ms_instant now)
 {

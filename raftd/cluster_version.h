@@ -2,10 +2,11 @@
  * Raises the cluster version (common/version.h). Also rejects commands that require a later version
  * than the current one, so that they never enter the Raft log.
  *
- * If a member allows a later version than the current one, it reports its highest allowed version
- * to the leader on every tick. The leader proposes the highest version that all members allow,
- * including learners. Reports expire after an election timeout. The version is therefore not raised
- * while a member is down or has been rolled back to an older build.
+ * Each member has a maximum version, set by its build and --max-cluster-version. While its maximum
+ * is above the current version, the member reports the maximum to the leader on every tick. The
+ * leader proposes the lowest maximum of all members, including learners. It needs a report from
+ * each member within the last election timeout, so the version is not raised while a member is down
+ * or runs an older build.
  *
  * Each node checks the commands from its own workers against the cluster version that it has
  * applied. The version never decreases, so a command that passed this check needs no second check

@@ -40,9 +40,9 @@ void election_start(struct election *election, enum election_history history, st
         election->can_vote_at = ms_clock_add_ms(now, config->election_timeout_ms);
     }
     /*
-     * Start an election immediately if this node was the leader when raftd last stopped, or if it
-     * is the first member of a new cluster. In both cases the cluster has no leader. Otherwise it
-     * would stay without one for a full election timeout, until another node campaigns.
+     * Start an election immediately if the cluster is known to have no leader, instead of waiting
+     * for an election timeout. That is the case if this node was the leader when raftd last
+     * stopped, or if it is the first member of a new cluster.
      */
     if (history == ELECTION_WAS_LEADER || (election->admission->bootstrapping && config->id == 1)) {
         schedule_early_campaign(election, 0, now);
@@ -98,8 +98,9 @@ static uint64_t campaign_delay_ms(const struct election *election, const struct 
         return config->election_timeout_ms + (ticks - 1) * config->heartbeat_interval_ms;
     }
     /*
-     * Give voters with a higher priority time for a second attempt. Their first attempt fails if
-     * the other voters have not yet noticed that the leader is down.
+     * If another voter has a higher priority, wait longer, so that it can campaign twice before
+     * this node does. Its first campaign fails if the other voters have not yet noticed that the
+     * leader is down.
      */
     return (ticks + (has_higher ? PREFERRED_RETRY_TICKS : 0)) * config->heartbeat_interval_ms;
 }
@@ -168,8 +169,9 @@ bool election_may_vote(const struct election *election, const struct raft_messag
         return false;
     }
     /*
-     * This node may vote for the previous leader without waiting for that leader's lease to expire,
-     * because a node gives up its leader lease before it campaigns.
+     * Votes normally wait until can_vote_at, when the leader's lease has expired. If that leader is
+     * itself the candidate, there is no need to wait, because it gave up its lease before
+     * campaigning.
      */
     return message->by_transfer || message->from == election->basic->lead ||
            now.ns >= election->can_vote_at.ns;

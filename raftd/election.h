@@ -16,8 +16,8 @@
 
 struct election {
     /*
-     * The Raft node sets the pointers in this group once. They are borrowed. All other fields of
-     * the struct start out as zero.
+     * The next three pointers are borrowed, and the Raft node sets them once. All other fields
+     * start out as zero.
      */
     const struct ms_config *config;
     const struct admission *admission;
@@ -36,8 +36,9 @@ struct election {
     /* End of the period in which the node campaigns without waiting for the election timeout. */
     struct ms_instant early_until;
     /*
-     * True if the node may campaign now, without waiting for the election timeout. Each attempt to
-     * campaign clears the flag. The next tick or new peer connection sets it again.
+     * Limits how often the node campaigns early, that is, before its election timeout. An early
+     * campaign requires this flag and clears it. The next tick or new peer connection sets it
+     * again.
      */
     bool early_due;
     /*
@@ -52,8 +53,8 @@ enum election_history {
     ELECTION_WAS_LEADER,     /* The node was the leader in the current term. */
     ELECTION_NEVER_FOLLOWED, /* The node has never followed another node. */
     /*
-     * The node might have promised a leader not to vote for anyone else. The leader's lease relies
-     * on such promises.
+     * The node may have been a follower. If so, it may have promised its leader not to vote for
+     * another node for some time, and the leader's lease relies on that promise.
      */
     ELECTION_MAY_HAVE_FOLLOWED,
 };

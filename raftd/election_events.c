@@ -23,7 +23,7 @@ static bool was_leader(const struct election_events *events)
  */
 static bool has_announcement(const struct election_events *events)
 {
-    /* An announcement is obsolete if its sender was still leader an election timeout later. */
+    /* Ignore the announced cause if the leader was still leading an election timeout later. */
     return events->announced != LEADER_CAUSE_UNKNOWN &&
            ms_clock_elapsed_ms(events->announced_at, events->heard_at) <=
                events->config->election_timeout_ms;
@@ -111,8 +111,8 @@ void election_events_on_peer_lost(struct election_events *events, node_id peer,
 }
 
 /*
- * Returns the cause for which the last known leader lost leadership. Uses that leader's
- * announcement and this member's own observations, but not the new leader's report.
+ * Returns why the last known leader lost leadership. Prefers the cause that this leader announced,
+ * and falls back to what this member observed.
  */
 static struct leader_change explain_loss(const struct election_events *events)
 {
@@ -297,8 +297,8 @@ static void follow_leader(struct election_events *events, struct ms_instant now)
     const struct raft_basic_status *basic = events->basic;
 
     /*
-     * Record an election only if the term has changed. A leader of the term that was current at
-     * startup was elected before this process started.
+     * Record an election only for a new term. In an unchanged term, the leader was either seen
+     * before or elected before this process started.
      */
     if (basic->term != events->term) {
         record_election(events, now);

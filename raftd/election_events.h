@@ -30,8 +30,8 @@ struct election_events {
     /* True if a message from the leader has arrived but heard_at is not updated yet. */
     bool has_heard;
     /*
-     * Sign of a leader change seen since heard_at, such as a lost connection, or
-     * LEADER_CAUSE_UNKNOWN.
+     * The likely cause of the next leader change, such as a lost connection to the leader. Reset to
+     * LEADER_CAUSE_UNKNOWN when this member hears from the leader.
      */
     enum leader_cause observed;
     /* The leader's own reason for giving up leadership, or LEADER_CAUSE_UNKNOWN. */
@@ -44,16 +44,19 @@ struct election_events {
     uint64_t silent_ms;        /* how long the leader had been silent at lost_at */
     bool is_loss_recorded;
 
-    /* The newest report of an election, which may be this member's own, and when it arrived. */
+    /*
+     * The most recent report from a member that won an election. The next two fields are that
+     * member, which can be this one, and the time when the report arrived.
+     */
     struct leader_change elected;
     node_id elected_member;
     struct ms_instant elected_at;
 };
 
 /*
- * Starts observing. Call it once the Raft core exists and `basic` is current. `before` is the
- * status that the previous raftd process published. It is all zeros if the whole node has just
- * started.
+ * Starts watching for leader changes. Call it once the Raft core exists and `basic` is current.
+ * `before` is the status that the previous raftd process published. It is all zeros if the whole
+ * node has just started.
  */
 void election_events_start(struct election_events *events, const struct ms_raft_status *before,
                            bool is_new_cluster, struct ms_instant now);

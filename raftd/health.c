@@ -14,15 +14,15 @@
 #include "common/log.h"
 
 /*
- * Number of election timeouts without a message from the leader before a follower forgets that
- * leader. By then, every node that can campaign has started a campaign.
+ * A follower forgets its leader after this many election timeouts without a message from it. This
+ * is long enough for the randomized election timer of every voter to expire.
  */
 #define SILENT_TIMEOUTS 2u
 
 /*
- * The quorum is reported as stalled after this many election timeouts without a commit. The delay
- * prevents a false report when only the leader's own disk is stalled, because it gives that leader
- * time to transfer leadership first.
+ * The quorum is reported as stalled after this many election timeouts without a commit. Commits can
+ * also stop because the leader's own disk is stalled. The delay gives such a leader time to
+ * transfer leadership, which avoids a false report.
  */
 #define COMMIT_TIMEOUTS 3u
 

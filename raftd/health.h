@@ -45,8 +45,9 @@ struct health {
     bool quorum_stalled;
     raft_term leader_term; /* Term of the last known leader. */
     /*
-     * This node's commit index when it first learned of the leader of leader_term. If that leader
-     * returns a lower read index, the leader lacks committed entries.
+     * This node's commit index when it first learned of the leader of leader_term. A correct leader
+     * has all committed entries, so it never responds to a ReadIndex request with a lower index
+     * than this.
      */
     raft_index local_index_min;
     /*
@@ -70,8 +71,9 @@ void health_tick(struct health *health, struct raft *raft, uint64_t log_pending_
                  bool has_storaged);
 
 /*
- * Records that part of a message from the leader has arrived. Returns true if the caller must call
- * raft_report_contact(), because no complete message has arrived since the last tick.
+ * Records that part of a message from the leader has arrived, which shows that the leader is alive.
+ * Returns true if no complete message has arrived since the last tick. The caller must then call
+ * raft_report_contact() to restart the election timer.
  */
 bool health_excuse_silence(struct health *health);
 

@@ -17,9 +17,9 @@ void history_holds_init(struct history_holds *holds, node_id self,
     *holds = (struct history_holds){
         .self = self, .network = network, .metrics = metrics, .sent_revision = UINT64_MAX};
     /*
-     * Start with the oldest revision that the peers needed before raftd restarted. That revision
-     * survives the restart in the shared memory page for metrics. Use it until the peers have had
-     * time to report again.
+     * After a restart of raftd, the peers need time to report again which revisions they need.
+     * Meanwhile, use the oldest revision that they needed before the restart, which is still in the
+     * shared metrics page.
      */
     holds->peers[0] =
         (struct peer_hold){.revision = ms_metrics_own_history_hold(metrics),
@@ -59,9 +59,9 @@ void history_holds_tick(struct history_holds *holds, const struct ms_conf_state 
     for (size_t i = 0; i < conf->member_count; i++) {
         if (conf->members[i].id != holds->self) {
             /*
-             * A send failure is harmless. This message is repeated periodically for as long as this
-             * member needs an old revision. Without a repeat, the peer soon stops keeping that
-             * revision.
+             * Ignore a send failure. A message that holds a revision is repeated periodically. A
+             * lost message that releases the hold is harmless too, because the hold soon expires on
+             * the peer.
              */
             (void)peers_network_send_control(holds->network, conf->members[i].id,
                                              PEERS_CONTROL_HISTORY_HOLD, report, sizeof(report));

@@ -39,8 +39,8 @@ struct history_holds {
     const struct peers_network *network;
     struct ms_metrics *metrics;
     /*
-     * The oldest revision that each peer needs. One extra element holds the needed revision that
-     * the previous raftd process recorded in the shared metrics page.
+     * The oldest revision that each peer needs. After raftd restarts, one extra element protects
+     * the oldest revision that was needed before the restart, while the peers report again.
      */
     struct peer_hold peers[MS_STATUS_MEMBERS_MAX + 1];
     uint64_t sent_revision;

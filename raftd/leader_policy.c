@@ -4,7 +4,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* With fewer ticks per election timeout, the range of timeouts is too small to divide. */
+/*
+ * Leader priorities split the range of election timeouts into an early and a late half. This needs
+ * an election timeout of at least this many ticks.
+ */
 #define DIVISIBLE_TICKS_MIN 4u
 
 void leader_policy_init(struct leader_policy *policy, uint32_t election_ticks)
@@ -36,8 +39,9 @@ static uint64_t stable_ticks(const struct leader_policy *policy)
 }
 
 /*
- * Returns for how many ticks a voter that has failed repeatedly must stay healthy before it gets
- * leadership again. Returns 0 for at most one failure, so a single restart is not penalized.
+ * Returns how many ticks a voter must stay healthy before it gets leadership again. The first
+ * failure has no penalty, so that a single restart is harmless. After that, the penalty doubles
+ * with each failure.
  */
 static uint64_t penalty_ticks(const struct leader_policy *policy,
                               const struct leader_policy_record *record)
@@ -85,8 +89,9 @@ static node_id count_failure(struct leader_policy *policy, node_id id)
 }
 
 /*
- * Returns the voter that has just lost leadership to a voter with a lower priority, or that has
- * failed to take over in a transfer. Returns 0 if there is none.
+ * Returns the voter that has just failed, or 0 if none has. The target of a leadership transfer
+ * fails if it does not become the leader. A leader fails if a voter with a lower priority replaces
+ * it, unless that change was requested.
  */
 static node_id find_failure(struct leader_policy *policy, const struct leader_policy_inputs *inputs)
 {
@@ -123,10 +128,10 @@ node_id leader_policy_tick(struct leader_policy *policy, const struct leader_pol
         policy->newer_commit = basic->commit;
     }
     /*
-     * Under constant load, a distant voter never has the newest entry. A voter therefore counts as
-     * caught up if it is at most about half an election timeout behind. The voter can receive the
-     * remaining entries during the leadership transfer, which pauses writes for up to a whole
-     * timeout.
+     * Keep older_commit about half an election timeout behind the commit index. A voter counts as
+     * caught up once it reaches older_commit. Requiring the newest entry would be too strict,
+     * because under constant load a distant voter never has it. The voter receives the remaining
+     * entries during the leadership transfer, while writes are paused.
      */
     if (policy->lead_ticks++ % MAX(policy->election_ticks / 3, 1) == 0) {
         policy->older_commit = policy->newer_commit;
@@ -163,8 +168,8 @@ static bool is_stable(const struct leader_policy *policy, const struct leader_po
     uint64_t ticks = own > 0 ? stable_ticks(policy) : 0;
 
     /*
-     * Wait twice as long if a healthy voter has an even higher priority. That voter may qualify in
-     * the meantime, and leadership then moves only once.
+     * Wait twice as long if a healthy voter has an even higher priority. Leadership can then go
+     * directly to that voter once it is stable, instead of moving twice.
      */
     if (has_healthy_voter_above(policy, record->voter.priority)) {
         ticks *= 2;
@@ -180,7 +185,10 @@ node_id leader_policy_choose(const struct leader_policy *policy, const struct ra
     const struct raft_progress_status *best = NULL;
     uint32_t best_priority;
 
-    /* A voter cannot campaign before it has applied a pending membership change. */
+    /*
+     * Choose no new leader during a membership change, because the chosen voter could not campaign
+     * until it had applied the change.
+     */
     if (self == NULL || basic->state != RAFT_STATE_LEADER || !basic->term_committed ||
         basic->lead_transferee != 0 || basic->pending_conf_index > basic->applied ||
         status->conf.voters_outgoing.count > 0) {
@@ -258,8 +266,8 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
             return window;
         }
         /*
-         * Leave the current leader out of the comparison, because an election means that it has
-         * failed.
+         * Ignore the current leader's priority. This node campaigns only if the leader has failed,
+         * so the leader will not compete in that election.
          */
         if (other->id != policy->leader && other->priority > 0) {
             has_higher |= other->priority > self->voter.priority;
@@ -267,10 +275,10 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
         }
     }
     /*
-     * Followers with the highest priority draw their election timeout from the first half of the
-     * usual range, and the other followers from the second half. A failover therefore takes no
-     * longer than without priorities. A candidate keeps the whole range, which it needs to avoid
-     * repeating a split vote.
+     * Split the usual range of random election timeouts in two. Followers with the highest priority
+     * use the first half, and other followers use the second half. No timeout exceeds the usual
+     * range, so priorities do not slow down a failover. Candidates use the whole range, which makes
+     * another split vote less likely.
      */
     if (basic->state != RAFT_STATE_FOLLOWER || ticks < DIVISIBLE_TICKS_MIN) {
         return window;
@@ -279,8 +287,8 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
         window = (struct raft_campaign_window){.delay_ticks = ticks / 2, .spread_ticks = ticks / 2};
     } else if (has_lower) {
         /*
-         * Wait one extra tick, because the other voters ignore a campaign until their own election
-         * timeout has passed.
+         * Campaign at least one tick after the minimum election timeout. The other voters ignore
+         * vote requests until that timeout has passed for them too.
          */
         window = (struct raft_campaign_window){.delay_ticks = 1, .spread_ticks = ticks / 2 - 1};
     }

@@ -15,7 +15,10 @@
 
 #include "raftd/core/raft.h"
 
-/* The stability period, in election timeouts. */
+/*
+ * The stability period: how many election timeouts a voter must stay healthy before the leader
+ * transfers leadership to it.
+ */
 #define LEADER_POLICY_STABLE_TIMEOUTS 5u
 /* Number of times that the stability period can double. */
 #define LEADER_POLICY_DOUBLINGS_MAX 6u
@@ -50,11 +53,11 @@ struct leader_policy {
     uint32_t election_ticks;
     node_id leader;      /* The last known leader, or 0. */
     raft_term term;      /* The term of that leader. */
-    uint64_t lead_ticks; /* Ticks for which that leader has been known. */
+    uint64_t lead_ticks; /* Ticks since this member learned of `leader`. */
     node_id target;      /* The target of this member's unfinished transfer, or 0. */
     /*
-     * The commit index at the last two samples. A voter counts as caught up if it has stored the
-     * log up to older_commit.
+     * The commit index is sampled three times per election timeout, and these are the last two
+     * values. A voter counts as caught up if it has stored the log up to older_commit.
      */
     raft_index older_commit;
     raft_index newer_commit;
@@ -66,8 +69,9 @@ struct leader_policy {
 void leader_policy_init(struct leader_policy *policy, uint32_t election_ticks);
 
 /*
- * Records the state of the cluster. Call this function on every tick, in every role. Returns the
- * voter for which it counted a failure, or 0.
+ * Records the state of the cluster. Call this function on every tick, in every role. If a voter has
+ * just lost leadership or failed to take it over, and this counts as a failure, returns that
+ * voter's id. Otherwise returns 0.
  */
 node_id leader_policy_tick(struct leader_policy *policy, const struct leader_policy_inputs *inputs);
 
@@ -78,9 +82,9 @@ node_id leader_policy_choose(const struct leader_policy *policy, const struct ra
 void leader_policy_transfer_started(struct leader_policy *policy, node_id target);
 
 /*
- * Ranks a voter as the successor of a leader that must give up leadership. A higher rank is better.
- * Voters that are healthy and caught up come first, in order of priority. A voter that is in
- * backoff after repeated failures ranks just above the voters with priority 0.
+ * Returns how suitable a voter is as the next leader. A higher rank is better. Healthy voters that
+ * have caught up rank highest, in order of priority. A voter in backoff after repeated failures
+ * loses the benefit of its priority, but still ranks above voters with priority 0.
  */
 uint32_t leader_policy_rank(const struct leader_policy *policy,
                             const struct raft_progress_status *progress);
@@ -90,8 +94,8 @@ struct raft_campaign_window leader_policy_campaign_window(const struct leader_po
                                                           const struct raft_basic_status *basic);
 
 /*
- * Returns the number of ticks for which a voter must still stay healthy because of its repeated
- * failures. Returns 0 if the voter only needs the normal stability period.
+ * Returns how many more ticks a voter must stay healthy to end its backoff. The backoff keeps
+ * leadership away from a voter that has failed repeatedly. Returns 0 if the voter has no backoff.
  */
 uint64_t leader_policy_backoff_ticks(const struct leader_policy *policy, node_id id);
 

@@ -63,7 +63,7 @@ static node_id find_transferee(const struct leader_transfer *transfer,
         if (transfer->reason == LEADER_TRANSFER_DISK_FULL &&
             disk_pressure_peer_level(transfer->disk, member->id) >=
                 transfer->disk->log->space_level) {
-            continue; /* Skip a member that is at least as short of disk space as the leader. */
+            continue; /* This member is no better off for disk space than the leader. */
         }
         if (best == NULL || best->id == last_choice ||
             (member->id != last_choice && is_better(transfer, member, best))) {
@@ -234,9 +234,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
     } else if (leads && transfer->is_quarantined) {
         /*
-         * Give up leadership, because this node's key-value state has diverged. The node may still
-         * campaign later. It might be the only reachable voter with the complete log, and then no
-         * other node could be elected.
+         * Give up leadership, because this node's key-value state has diverged. The node is still
+         * allowed to campaign: if it is the only reachable voter with the complete log, no other
+         * node can win an election.
          */
         begin_transfer(transfer, LEADER_TRANSFER_DIVERGED, now);
     } else if (leads && should_transfer_for_full_disk(transfer, now)) {
@@ -248,9 +248,9 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
         advance_transfer(transfer, raft, now);
     } else if (transfer->basic->lead_transferee != 0) {
         /*
-         * An administrator's request or a higher leader priority started this transfer and
-         * chose its target. Only resend MsgTimeoutNow to that target. If memory is exhausted, the
-         * next tick tries again.
+         * This transfer was started elsewhere, by an administrator or because another voter has a
+         * higher leader priority. Keep its target, and resend MsgTimeoutNow to it. If memory is
+         * exhausted, the next tick tries again.
          */
         (void)raft_repeat_transfer(raft);
     }

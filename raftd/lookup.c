@@ -12,7 +12,7 @@ struct lookup {
     struct ms_config *config;
     char own_urls[MS_PEER_URL_BYTES];
     struct lookup_transport transport;
-    /* The result so far, which comes from the newest membership that a peer has sent. */
+    /* Result of searching for this node in the newest membership received so far. */
     int rc;
     struct ms_err *err;
     raft_index index;
@@ -23,7 +23,10 @@ static const struct ms_conf_member *find_self(const struct lookup *lookup,
 {
     const struct ms_conf_member *self = membership_find_urls(conf, lookup->own_urls);
 
-    /* Host names are resolved only if no URL matches literally. */
+    /*
+     * Prefer a member whose URL matches as text. Otherwise resolve the host names and compare
+     * addresses.
+     */
     if (self != NULL) {
         return self;
     }

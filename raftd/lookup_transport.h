@@ -17,7 +17,10 @@ struct lookup_transport {
     uv_timer_t timer; /* A timer that the caller may use. timer.data is set to peers_events.ctx. */
     struct peers *peers;
     struct peers_events events;
-    /* The nodes to ask, starting with config->members. The transport skips this node's entry. */
+    /*
+     * The nodes to contact. Initially these are config->members, and more can be added later. The
+     * list may include this node, which is never dialed.
+     */
     size_t contact_count;
     struct peers_member contacts[MS_STATUS_MEMBERS_MAX];
 };
@@ -32,8 +35,9 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
                           const struct peers_events *events, int bundle_fd, struct ms_err *err);
 
 /*
- * Also dials the members in `conf`, because the leader might not be in config->members. Skips
- * members that do not fit in `contacts`. A new contact's id is its position in `contacts` plus one.
+ * Adds the members in `conf` to transport->contacts, until that array is full, and dials them. This
+ * lets the node reach a leader that is not in config->members. The id of a new contact is its array
+ * index plus one.
  */
 void lookup_transport_add(struct lookup_transport *transport, const struct ms_conf_state *conf);
 

@@ -7,9 +7,9 @@
 #include "raftd/member/report_codec.h"
 
 /*
- * Lower limits of silence_ms, the time without activity after which a connection counts as silent.
- * An idle connection carries a ping at least every five heartbeats, so the limit of 15 heartbeats
- * allows for three missed pings.
+ * A connection counts as silent after silence_ms without activity. silence_ms is the longest of the
+ * three durations below. An idle connection carries a ping at least every five heartbeat intervals,
+ * so SILENCE_HEARTBEATS covers three missed pings.
  */
 #define SILENCE_ELECTION_TIMEOUTS 2u
 #define SILENCE_HEARTBEATS        15u
@@ -75,7 +75,10 @@ static uint64_t interval_ms(const struct member_reports *reports)
     return reports->silence_ms / REPORTS_PER_SILENCE;
 }
 
-/* Returns the time without a tick after which this process counts as suspended. */
+/*
+ * Returns the longest normal gap between two ticks. After a longer gap, this process assumes that
+ * it was suspended.
+ */
 static uint64_t suspension_ms(const struct member_reports *reports)
 {
     return reports->silence_ms / 2;
@@ -88,9 +91,9 @@ static bool is_recent(const struct member_reports *reports, struct ms_instant at
 }
 
 /*
- * Resets what is known about the peers after this process was suspended. The time spent suspended
- * must not count as silence of the peers. Data that waited in the sockets is ignored, because it
- * does not prove that a peer is still alive.
+ * Restarts the monitoring of the peers after this process was suspended, so that the pause does not
+ * make them look silent. Incoming data is ignored for one report interval. It may have waited in a
+ * socket during the pause, and its sender may have died since.
  */
 static void resume(struct member_reports *reports, struct ms_instant now)
 {
@@ -259,8 +262,9 @@ static enum ms_reachability reachability_of(const struct member_reports *reports
         return MS_REACHABILITY_UNKNOWN;
     }
     /*
-     * Report a one-way failure only if one direction fell silent well before the other. If the
-     * member itself fails, both directions fall silent within one ping interval.
+     * Report a one-way failure only if traffic stopped much earlier in one direction than in the
+     * other. A small difference does not indicate one: when a member goes down, the two directions
+     * can stop up to one ping interval apart.
      */
     return (receives || sends) && apart_ms > reports->silence_ms / 2 ? MS_REACHABLE_ONE_WAY
                                                                      : MS_UNREACHABLE;

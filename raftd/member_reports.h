@@ -32,11 +32,12 @@ struct observed_member {
 struct member_reports {
     node_id self;
     const struct peers_network *network;
-    uint64_t silence_ms; /* After this time, a connection counts as silent and a report expires. */
+    uint64_t silence_ms; /* Maximum age of a report, or of a connection's last activity. */
     struct ms_instant ticked_at;
     /*
-     * Input is ignored until this time after the process was suspended, because it may have waited
-     * in a socket buffer.
+     * After the process resumes from a suspension, reports and connection activity are ignored
+     * until this time. They may be old data from a socket buffer, so they do not prove that a peer
+     * is alive.
      */
     struct ms_instant ignore_until;
     struct ms_instant send_at;
@@ -50,7 +51,7 @@ struct member_reports {
 void member_reports_init(struct member_reports *reports, const struct ms_config *config,
                          const struct peers_network *network);
 
-/* Sets the members to observe. What is known about the remaining members is kept. */
+/* Sets the members to observe. A member that was already being observed keeps its state. */
 void member_reports_set_members(struct member_reports *reports, const struct ms_conf_state *conf,
                                 struct ms_instant now);
 
@@ -74,7 +75,10 @@ void member_reports_lost(struct member_reports *reports, node_id peer);
 /* Returns true if the peer's last report, however old, says that the peer is the leader. */
 bool member_reports_is_leader(const struct member_reports *reports, node_id peer);
 
-/* Returns true if a peer has been found to be unreachable in at least one direction. */
+/*
+ * Returns true if this node cannot reach the peer, or the peer cannot reach this node. Returns
+ * false if the peer's reachability is unknown.
+ */
 bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
                                struct ms_instant now);
 

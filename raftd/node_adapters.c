@@ -38,9 +38,8 @@ static bool is_established(void *ctx)
     struct raft_basic_status basic;
 
     /*
-     * Compare the terms to detect that lead_since is out of date. Right after an election, that
-     * field still holds the time at which the previous leader took over. It is updated only when
-     * the node processes the Raft core's next Ready.
+     * Use lead_since only if it belongs to the current term. After an election, it still refers to
+     * the previous leader until the node has processed the Raft core's next Ready.
      */
     raft_basic_status(node->raft, &basic);
     return basic.term == node->election.known_term &&
@@ -230,8 +229,9 @@ static bool has_caught_up(void *ctx, node_id peer, raft_index index)
     raft_status(node->raft, &status);
     progress = membership_progress(&status, peer);
     /*
-     * The peer must also have been sent all committed entries. Many of them can accumulate while a
-     * large snapshot is written, sent and installed.
+     * Reaching `index` is not enough, because many more entries can be committed while a large
+     * snapshot is transferred. The peer has caught up only once those entries have been sent to it
+     * too.
      */
     return progress == NULL || (progress->state == RAFT_PROGRESS_REPLICATE &&
                                 progress->match >= index && progress->next > status.basic.commit);

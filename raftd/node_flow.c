@@ -12,8 +12,8 @@ void raftd_node_limit_in_flight(struct raftd_node *node, node_id peer)
 }
 
 /*
- * Treats the peer as alive because part of a large message has arrived from it. Its heartbeats may
- * be delayed or dropped on a congested link, even though they have their own connection.
+ * Treats the peer as alive because part of a large message has arrived from it. Heartbeats alone
+ * are not enough, because a congested network can delay or drop them.
  *
  * A follower does this only for its leader, and only while the leader's health report says that it
  * still leads. Otherwise data that a former leader is still sending would delay the next election.
@@ -33,9 +33,8 @@ static void record_contact(struct raftd_node *node, node_id peer)
  * Tells the apids whether the link to the leader is saturated. If it is, forwarded proposals may
  * just be waiting for bandwidth, and resending them would add to the backlog.
  *
- * The link counts as saturated once it has a backlog on two ticks in a row. It then counts as
- * saturated for an election timeout, which is long enough for a proposal to reach the leader and
- * come back.
+ * A backlog on two ticks in a row marks the link as saturated for the next election timeout. That
+ * is long enough for a proposal to reach the leader and come back.
  */
 static void publish_saturation(struct raftd_node *node, bool has_backlog)
 {

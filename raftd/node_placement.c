@@ -100,8 +100,8 @@ static void transfer_if_due(struct raftd_node *node, const struct raft_status *s
 }
 
 /*
- * Tells the transport which peers are in another zone. A peer is not remote if it or this node has
- * no zone.
+ * Tells the transport which peers are remote. A peer is remote if both it and this node have a
+ * zone, and the two zones differ.
  */
 static void mark_remote_peers(const struct raftd_node *node)
 {

@@ -91,9 +91,9 @@ int raftd_node_handle_repair_request(struct raftd_node *node, node_id from, cons
         index = node->log_first_index - 1;
     }
     /*
-     * Send a snapshot only if storaged already has one open for sending. If none is open, do
-     * nothing, because the member will repeat its request later. storaged never opens a snapshot
-     * while its own state might have diverged.
+     * If storaged has no snapshot open for sending, do nothing. The member will repeat its request.
+     * An open snapshot is safe to send, because storaged never opens one while its own state might
+     * have diverged.
      */
     if (snapshot_exchange_newest(node->snapshots, index + 1, &message.snapshot) == MS_OK) {
         message.term = basic.term;

@@ -155,9 +155,9 @@ static bool was_removed(const struct raftd_node *node)
  * Returns true if the node is allowed to run with this data directory. Normally the node must be a
  * member or still be joining, so a removed node cannot start.
  *
- * There are two exceptions. If the removed node is still running, its raftd may restart, so that
- * the node can finish its graceful shutdown. With --auto-membership, the node starts and reports
- * its removal to the supervisor again.
+ * A removed node may still run in two cases. The first is a restart of raftd alone, which lets the
+ * node finish its graceful shutdown. The second is --auto-membership, where raftd must report the
+ * removal to the supervisor again.
  */
 static bool may_run(struct raftd_node *node)
 {

@@ -76,8 +76,8 @@ static raft_index commit_to_publish(const struct raft_basic_status *basic,
         return basic->commit;
     }
     /*
-     * Never publish a lower commit index than before. The durable index can fall below the
-     * published index, because installing a snapshot replaces the whole log.
+     * Publish durable_index, unless that would lower the published commit index. durable_index can
+     * decrease when a snapshot is installed, because the snapshot replaces the whole log.
      */
     return inputs->durable_index > published ? inputs->durable_index : published;
 }
@@ -131,10 +131,10 @@ void status_writer_update(struct status_writer *status_writer,
     uint32_t role = (uint32_t)role_of(basic->state);
     uint64_t leaderless_since_ns = basic->lead != 0 ? 0 : inputs->leaderless_since.ns;
     /*
-     * A leader that is the only voter can serve reads without a ReadIndex request once it has seen
-     * all acknowledged writes. Two conditions ensure this. The leader has committed an entry in its
-     * term, which covers the writes from before a restart. The leader has also applied the latest
-     * membership change, which covers the writes that former members acknowledged.
+     * A leader that is the only voter can serve reads without a ReadIndex request, provided that it
+     * knows of every acknowledged write. Until it has committed an entry in its term, it might miss
+     * writes from before its restart. Until it has applied the latest membership change, it might
+     * miss writes that former members acknowledged.
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;

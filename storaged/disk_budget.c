@@ -40,8 +40,8 @@ static uint64_t share_of_state(const struct disk_budget *budget, uint64_t share,
 }
 
 /*
- * Returns the number of bytes by which the stored data has grown since startup, modulo 2^64. The
- * data consists of the keys and the history that has not been compacted.
+ * Returns the net growth of the keys and their history since startup: bytes stored minus bytes
+ * compacted. The result wraps around if the data has shrunk.
  */
 static uint64_t kept_bytes(const struct disk_budget *budget)
 {
@@ -56,9 +56,10 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
  * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
  * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * The estimate is the engine's size minus the size of the compacted history. If RocksDB has already
- * reclaimed some of that history by itself, the estimate is too low. needed_bytes therefore keeps
- * the highest estimate since the last manual compaction finished.
+ * The estimate is the engine's size minus the size of the compacted history. When RocksDB frees
+ * some of that history by itself, the engine shrinks, but the same amount is still subtracted. To
+ * keep the estimate from dropping too low, it may only grow until the next manual compaction
+ * finishes.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -77,8 +78,8 @@ static void update_needed_bytes(struct disk_budget *budget)
 }
 
 /*
- * Returns true if the reclaimable disk space has reached a multiple of the threshold that triggers
- * a manual RocksDB compaction. `times` is the multiplier.
+ * Returns true if the reclaimable disk space is at least `times` * T, where T is the threshold that
+ * triggers a manual RocksDB compaction.
  */
 static bool has_waste(const struct disk_budget *budget, uint64_t times)
 {
@@ -133,8 +134,8 @@ static uint64_t next_snapshot_bytes(const struct disk_budget *budget)
 /*
  * Returns the disk space that the Raft log must leave free for snapshots or for the on-disk engine.
  *
- * While a snapshot is being written, the result covers its unwritten part plus the next snapshot,
- * minus the space that is freed when the current snapshot completes.
+ * While a snapshot is being written, space is needed both to finish it and to write the next one.
+ * The space that finishing it will free is subtracted from the amount for the next one.
  */
 static uint64_t reserve_bytes(const struct disk_budget *budget)
 {
@@ -145,8 +146,9 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
 
         engine_stats(budget->options.engine, &stats);
         /*
-         * The engine's reserve (stats.reserve_bytes) must also stay free. Add it only if the Raft
-         * log is stored in the WAL. A Raft log in RocksDB already keeps that much space free.
+         * Leave space for the engine's scratch space and for its reserve. A Raft log in RocksDB
+         * keeps a reserve of that size free by itself, so add the reserve only for a Raft log in
+         * the WAL.
          */
         return stats.scratch_bytes +
                (budget->options.config->raft_log == MS_RAFT_LOG_WAL ? stats.reserve_bytes : 0);
@@ -171,9 +173,9 @@ static void measure_log(struct disk_budget *budget)
     growth->measured_at_bytes = applier_bytes(budget->options.applier);
     if (!is_on_disk(budget)) {
         /*
-         * The log growth measured above can be too low, because the RocksDB log store
-         * underestimates its own size while it is reclaiming space. Use the total size of the
-         * applied entries as a lower bound.
+         * The log has grown by at least the size of the entries applied since the last snapshot.
+         * The measurement above can be lower than that, because the RocksDB log store
+         * underestimates its size while it is reclaiming space.
          */
         uint64_t before = budget->pending.file.index != 0 ? budget->pending.applied_bytes
                                                           : budget->applied_at_newest;
@@ -275,15 +277,14 @@ bool disk_budget_log_is_overdue(const struct disk_budget *budget)
     }
     if (is_on_disk(budget)) {
         /*
-         * Let the log grow at least as large as the state before pausing writes. While a snapshot
-         * is being sent to a follower, the log cannot be compacted past that snapshot, and sending
-         * takes longer for a larger state.
+         * Allow a larger log for a larger state. A larger snapshot takes longer to send to a
+         * follower, and the log entries written during that time cannot be compacted.
          */
         due = MAX(due, budget->needed_bytes);
     } else if (grown > 0) {
         /*
-         * Writes are paused when the log exceeds a multiple of `due`. Raise `due` in proportion to
-         * the growth of the state, so that a workload that only adds data never causes a pause.
+         * Allow a larger log if the state has grown. Otherwise a workload that only adds data could
+         * push the log past the limit below, which would pause writes.
          */
         due += (uint64_t)grown * DISK_BUDGET_LOG_FACTOR;
     }
@@ -457,10 +458,9 @@ void disk_budget_compaction_started(struct disk_budget *budget)
 /* ---- history ---- */
 
 /*
- * Returns how many bytes of MVCC history fit on disk with the memory engine. The result is only a
- * fraction of the space that the current keys leave free, because each byte of history costs
- * several bytes of disk space. The history is stored in two snapshots, and larger snapshots also
- * let the Raft log grow larger.
+ * Returns how many bytes of MVCC history fit on disk with the memory engine. Each byte of history
+ * costs several bytes of disk space: it is stored in two snapshots, and the Raft log may grow in
+ * proportion to the snapshot size.
  */
 static uint64_t history_bytes_on_disk(const struct disk_budget *budget)
 {
@@ -500,10 +500,9 @@ uint64_t disk_budget_history_bytes_available(const struct disk_budget *budget)
                                             budget->dropped_at_finished_compaction);
     }
     /*
-     * `excess` is the number of bytes by which the engine exceeds its nearly-full threshold. Set
-     * the history limit at least that far below the current history size. Do this only after all
-     * compacted history has been physically removed, because until then `excess` includes that
-     * history.
+     * The engine is `excess` bytes over its nearly-full threshold, so shrink the history by that
+     * amount. Skip this while an earlier compaction is still removing history, because `excess`
+     * includes the bytes that it is about to free.
      */
     if (excess > 0 && stats.compacted_to >= applier_meta(applier)->compact_revision) {
         available = MIN(available, sub_saturating(applier_history_size(applier)->bytes, excess));

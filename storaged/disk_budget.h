@@ -39,10 +39,10 @@
 #define DISK_BUDGET_CATCH_UP_SHARE 4
 #define DISK_BUDGET_CATCH_UP_BYTES (UINT64_C(16) << 20)
 /*
- * The default limit on MVCC history is 1/DISK_BUDGET_HISTORY_SHARE of the engine's size limit, but
- * at most DISK_BUDGET_HISTORY_BYTES. When space is low, the history limit drops as far as
- * DISK_BUDGET_HISTORY_BYTES_MIN. A node keeps less history than that minimum only if it is
- * completely full.
+ * Limits on the size of the MVCC history. The default limit is the smaller of
+ * DISK_BUDGET_HISTORY_BYTES and the engine's size limit divided by DISK_BUDGET_HISTORY_SHARE. When
+ * space is low, the node lowers the history limit. It goes below DISK_BUDGET_HISTORY_BYTES_MIN only
+ * when no space is left.
  */
 #define DISK_BUDGET_HISTORY_SHARE     4
 #define DISK_BUDGET_HISTORY_BYTES     (UINT64_C(2) << 30)
@@ -98,7 +98,7 @@ struct disk_budget_options {
  */
 struct disk_budget_log_growth {
     raft_index since;
-    /* size of the Raft log on disk (log_store_disk_bytes()) at the start of the measured period */
+    /* size of the log data that already followed the entry `since` when the measurement began */
     uint64_t baseline_bytes;
     /* growth of the Raft log since baseline_bytes was recorded, as of the last measurement */
     uint64_t bytes;
@@ -123,10 +123,7 @@ struct disk_budget_pending_snapshot {
     uint64_t applied_bytes; /* total bytes applied (applier_bytes()) when the snapshot started */
     /* growth of the Raft log, in bytes, between the previous snapshot and the start of this one */
     uint64_t log_bytes;
-    /*
-     * bytes by which the keys and their history had grown since startup, measured when the snapshot
-     * started
-     */
+    /* growth of the keys and their history, in bytes, from startup to the start of this snapshot */
     uint64_t kept_bytes;
     uint64_t history_bytes; /* bytes of MVCC history in the snapshot */
     /* bytes by which the MVCC history in the snapshot exceeds the history limit */
@@ -143,10 +140,7 @@ struct disk_budget {
      * contains
      */
     bool newest_content_known;
-    /*
-     * net growth of the state (bytes applied minus bytes compacted; see net_growth_bytes()) at the
-     * time when the newest snapshot started
-     */
+    /* value of net_growth_bytes() when storaged began to write the newest snapshot */
     uint64_t net_growth_at_newest;
     /*
      * total bytes applied (applier_bytes()) when the newest snapshot was started, or at
@@ -154,8 +148,8 @@ struct disk_budget {
      */
     uint64_t applied_at_newest;
     /*
-     * value of kept_bytes() when the newest snapshot was started; that function returns how many
-     * bytes the keys and their history have grown since startup
+     * growth of the keys and their history, in bytes, from startup to the start of the newest
+     * snapshot (see kept_bytes())
      */
     uint64_t kept_at_newest;
     uint64_t history_in_newest; /* bytes of history in the newest snapshot */
@@ -167,20 +161,20 @@ struct disk_budget {
     struct disk_budget_log_growth growth;
     /* Log growth, in bytes, at which a snapshot or flush is due. */
     uint64_t growth_max;
-    /* Memory engine only: free disk space plus the size of the log and the newest snapshot. */
+    /*
+     * Disk space available to the log and the snapshots: the free space plus what the log and the
+     * newest snapshot already use. Memory engine only.
+     */
     uint64_t disk_bytes;
     struct disk_budget_pending_snapshot pending;
     /* disk space that the Raft log must leave free, as last passed to log_store_reserve() */
     uint64_t reserve_bytes;
     /*
-     * True if a manual RocksDB compaction has started since initialization. Until one has, it is
-     * unknown how much disk space is still occupied by key history that was already compacted.
+     * True once this process has started a manual RocksDB compaction. Before that, the files may
+     * hold an unknown amount of reclaimable data, so a full store is always worth compacting.
      */
     bool has_compacted;
-    /*
-     * total bytes that MVCC history compaction had removed, as measured at the start of the last
-     * manual RocksDB compaction
-     */
+    /* total bytes of history removed before the last manual RocksDB compaction started */
     uint64_t dropped_at_compaction;
     uint64_t used_at_compaction;     /* engine size when the last manual compaction started */
     uint64_t expected_reclaim_bytes; /* bytes that the last manual compaction should free */
@@ -188,14 +182,11 @@ struct disk_budget {
     /* highest value of net_growth_bytes() since the last manual RocksDB compaction */
     uint64_t net_growth_peak;
     bool compacting; /* true while a manual compaction is running */
-    /*
-     * total bytes that history compaction had removed at the start of the last manual RocksDB
-     * compaction that has finished
-     */
+    /* value of dropped_at_compaction for the last manual RocksDB compaction that finished */
     uint64_t dropped_at_finished_compaction;
     /*
-     * peak size of an on-disk engine's live data since the last completed manual RocksDB
-     * compaction; live data excludes MVCC history that is compacted but still on disk
+     * estimate of the disk space that an on-disk engine needs for its live data; see
+     * update_needed_bytes()
      */
     uint64_t needed_bytes;
 };
@@ -247,9 +238,8 @@ bool disk_budget_has_stale_snapshot(const struct disk_budget *budget,
 uint64_t disk_budget_dead_bytes(const struct disk_budget *budget);
 
 /*
- * Returns true if a manual RocksDB compaction is worthwhile. It frees the disk space that deleted
- * revisions still occupy. If the disk is full (is_full), it is worthwhile even if it frees very
- * little.
+ * Returns true if a manual RocksDB compaction would free enough disk space to be worth running. The
+ * space comes from deleted revisions. If the disk is full (is_full), even a small gain is enough.
  */
 bool disk_budget_compaction_is_due(const struct disk_budget *budget, bool is_full);
 

@@ -60,8 +60,8 @@ static void propose(struct history_compactor *compactor, const struct retention_
     }
     compactor->proposed_revision = decision.revision;
     /*
-     * Check for the next compaction as soon as this one is applied, without the usual interval. A
-     * recorded size of 0 has that effect, because the history then appears to have grown quickly.
+     * Make the history appear to have grown from 0 bytes. history_compactor_run() then skips its
+     * usual interval, and considers the next compaction as soon as this one is applied.
      */
     compactor->bytes_at_decision = 0;
     compactor->retry_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_RETRY_MS);

@@ -15,8 +15,8 @@
 
 /*
  * Limit on the size of the MVCC history while a follower is out of disk space. Less history makes
- * snapshots smaller, so a snapshot is more likely to fit on the follower's disk. The follower has
- * stopped applying entries, so another member must propose the compaction.
+ * snapshots smaller, so a snapshot is more likely to fit on the follower's disk. The other members
+ * enforce this limit, because the follower cannot apply entries while its disk is full.
  */
 #define HISTORY_COMPACTOR_FOLLOWER_FULL_BYTES (UINT64_C(16) << 20)
 /* Time after which a proposed compaction is considered lost if it has not been applied. */

@@ -26,9 +26,9 @@ static int check_disk_space(const struct store_node *node, struct ms_err *err)
     engine_stats(node->parts.engine, &stats);
     free_bytes = snapshot_files_free_bytes(node->parts.files);
     /*
-     * Require space for the snapshot, which is about as large as the engine's files, plus the
-     * engine's reserve. If the reserve is already used up, writes are rejected anyway. In that
-     * case, require twice the snapshot's size instead.
+     * The snapshot needs about as much space as the engine's files. Normally, also require that the
+     * engine's reserve stays free, so that the snapshot does not block writes. If less than the
+     * reserve is free, writes are blocked already, so require twice the snapshot's size instead.
      */
     needed_bytes = stats.used_bytes + (free_bytes < stats.reserve_bytes + stats.scratch_bytes
                                            ? stats.used_bytes

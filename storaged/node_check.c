@@ -133,8 +133,9 @@ void node_check_collect(struct store_node *node)
 }
 
 /*
- * Returns true if writes are waiting for physical compaction to free space. Hashing the state would
- * delay them, because it keeps an engine snapshot open and thereby pauses physical compaction.
+ * Returns true if hashing the state now would delay writes. Hashing keeps an engine snapshot open,
+ * which pauses physical compaction. Writes are delayed if they are waiting for that compaction to
+ * free space.
  */
 static bool delays_writes(const struct store_node *node, struct ms_instant now)
 {
@@ -284,8 +285,9 @@ static void begin_if_due(struct store_node *node, struct ms_instant now)
     begin.round = 0;
     begin.disputed = false;
     /*
-     * A single-member cluster has no hashes to compare, so it runs a check only to clear the alarms
-     * of an earlier check.
+     * A single-member cluster normally skips the check, because there is no other member to compare
+     * hashes with. It runs the check only if a quarantine, an alarm or a conflict remains from an
+     * earlier check.
      */
     if (list_members(node, &begin) && (begin.count > 1 || is_quarantined ||
                                        node->check.has_alarms || latest->decision.has_conflict)) {
@@ -358,9 +360,9 @@ static void act_on_decision(struct store_node *node)
     if (check->done.hash == decision->hash) {
         if (has_own_alarm(node) && owes_report(node)) {
             /*
-             * This member's hash is correct, but the member still has to report it to clear its
-             * alarm. Until then, keep the is_copy mark. The mark says that the state came from
-             * another member's snapshot, so its hash is not independent evidence.
+             * This member's hash is correct, but the member must still report it to clear its
+             * alarm. Keep is_copy set until then. That flag shows that this member's state was
+             * copied from another member, so that its hash does not count as independent evidence.
              */
             return;
         }

@@ -41,8 +41,8 @@ void node_metrics_publish_store(struct store_node *node)
         return;
     }
     /*
-     * Set this gauge before the applied index below. The supervisor relies on this gauge being at
-     * least as recent as that index.
+     * Set AUTH_ENABLED before STORE_APPLIED. Once STORE_APPLIED reaches the end of the log, the
+     * supervisor assumes that AUTH_ENABLED is up to date.
      */
     ms_metrics_set(metrics, MS_METRIC_AUTH_ENABLED, apply_auth(node->parts.apply)->is_enabled);
     publish_standby(metrics, apply_standby(node->parts.apply));

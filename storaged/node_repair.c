@@ -124,8 +124,8 @@ void node_repair_collect(struct store_node *node)
  * applied index. A snapshot with a lower index could be mistaken for one of this member's own
  * snapshots.
  *
- * Also requests a state check, only because that adds an entry to the log. In an idle cluster, the
- * leader could otherwise never create a snapshot with a higher index.
+ * The leader can create such a snapshot only after its log has grown, which may never happen in an
+ * idle cluster. This function therefore requests a state check, which adds a log entry.
  */
 static void require_newer_snapshot(struct store_node *node)
 {
@@ -163,11 +163,11 @@ bool node_repair_begin_unreadable(struct store_node *node, const struct ms_err *
 }
 
 /*
- * Restarts storaged if corruption was found while writing a snapshot.
+ * Restarts storaged to repair corruption that was found while writing a snapshot.
  *
- * With the memory engine, the next storaged rebuilds the state from the last snapshot and the log.
- * With an on-disk engine, the next storaged repairs the state. If the on-disk state cannot be
- * repaired, there is no restart, and the engine keeps serving what it can still read.
+ * The memory engine's state is rebuilt from the last snapshot and the log. An on-disk engine's
+ * state cannot always be repaired (see placeholder_begin()). In that case, storaged keeps running
+ * and serves what it can still read.
  */
 static int restart_if_corrupt(struct store_node *node, struct ms_err *err)
 {
@@ -210,8 +210,8 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
         return MS_OK;
     }
     /*
-     * Deliberately exit with a code that the supervisor treats as a crash. A storaged crash makes
-     * the apids release the diverged state, which they have open for reading.
+     * The apids still have the diverged state open for reading. They close it if storaged crashes,
+     * so exit with a code that the supervisor treats as a crash.
      */
     return node_fail(node, MS_EXIT_INTERNAL,
                      ms_err_set(err, MS_ECORRUPT, 0,
@@ -225,10 +225,10 @@ static int restart_from(struct store_node *node, const struct snapshot_file *fil
 /*
  * Returns true if this member's state is known to be wrong. Such a member must not send snapshots.
  *
- * A member is not known to be wrong if it has already been repaired, or if the last comparison of
- * state hashes (state check) was inconclusive. It may then send snapshots despite a CORRUPT alarm.
- * Only another state check can clear that alarm, and a lagging member may need a snapshot before it
- * can take part in the check.
+ * A member with a CORRUPT alarm may still send snapshots if it has already been repaired, or if the
+ * last comparison of state hashes (state check) was inconclusive. Forbidding that could leave the
+ * alarm set forever: only another state check clears the alarm, and a lagging member may need a
+ * snapshot before it can take part in that check.
  *
  * The snapshot cannot bias that check, because the hash of a member that has just received a
  * snapshot does not count as evidence (see apply/state_check.h).

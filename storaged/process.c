@@ -194,9 +194,8 @@ static void on_protocol_violation(void *ctx, const struct ms_link_info *peer, co
 /* ---- startup and shutdown ---- */
 
 /*
- * Returns the exit code for a failed startup. A disk error is fatal if the whole node is starting,
- * and the operator must then act. If only storaged was being restarted, the exit code asks the
- * supervisor for another restart.
+ * Returns the exit code for a failed startup. On storaged's first start, a disk error is fatal to
+ * the node. On a restart of storaged, a disk error makes the supervisor try again.
  */
 static int startup_exit_code(int rc, enum ms_worker_end previous_end)
 {

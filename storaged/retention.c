@@ -83,8 +83,8 @@ struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input)
 {
     /*
-     * Number of recent revisions to keep regardless of age. `--history 1` keeps no old revisions in
-     * this way, so only their age decides when they are compacted, as in etcd.
+     * Number of recent revisions to keep regardless of age. With `--history 1`, the number is 0, so
+     * revisions are compacted by age alone, as in etcd.
      */
     const uint64_t revisions = input->config->history > 1 ? input->config->history : 0;
     const uint64_t slack = revisions > 0 ? revisions / 10 + 1 : 0;

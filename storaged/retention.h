@@ -5,9 +5,9 @@
  * --history-retention, it is not among the last --history revisions, and no reader on any member
  * still needs it.
  *
- * When space is low, these conditions are ignored, and enough history is compacted to end the
- * shortage. To postpone the next compaction, some more history is removed too, but only if no
- * reader needs it.
+ * When space is low, history is compacted regardless of these conditions until the shortage ends.
+ * The compaction then goes somewhat further, so that space does not run low again at once. This
+ * extra part never includes a revision that a reader needs.
  *
  * This module performs no I/O and reads no clock. The ages of revisions are not stored on disk, so
  * after a restart all history counts as just written.
@@ -34,9 +34,9 @@
  */
 #define RETENTION_SAMPLES 512
 /*
- * A follower that is out of disk space can request that all MVCC history be compacted, but only if
- * the history is at least this large. For a smaller history, the gain is not worth removing the
- * history on every member.
+ * A follower that is out of disk space asks for all MVCC history to be compacted, unless the
+ * history is smaller than this. Compacting a smaller history would free little space, and would
+ * still remove the history on every member.
  */
 #define RETENTION_FOLLOWER_BYTES_MIN (UINT64_C(1) << 20)
 

@@ -17,9 +17,9 @@
 #include "storaged/node_private.h"
 
 /*
- * When the disk is full, writes wait if clients have overwritten or deleted at least this many
- * bytes since writes were last rejected. Compaction is then likely to free space. Below this
- * threshold, writes are rejected.
+ * Decides whether writes wait or are rejected when the disk is full. The measure is the number of
+ * bytes that clients have overwritten or deleted since writes were last rejected. If it reaches
+ * this threshold, compaction is likely to free space, so writes wait. Otherwise they are rejected.
  */
 #define REPLACED_BYTES_MIN (UINT64_C(4) << 20)
 
@@ -114,8 +114,9 @@ static void set_log_rejects(struct store_node *node, bool rejects)
 }
 
 /*
- * Returns true if writes should wait, rather than be rejected, when the disk is full. If the disk
- * is not full yet, the result says what to do if the disk fills up before the next call.
+ * Decides how writes are handled while the disk is full: returns true if they should wait, and
+ * false if they should be rejected. The decision is also made in advance, while is_full is false,
+ * because the disk can fill up between two calls.
  */
 static bool should_wait_for_space(struct store_node *node, bool is_full, struct ms_instant now)
 {

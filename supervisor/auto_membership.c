@@ -122,7 +122,10 @@ static int run_helper(struct wait *wait, struct ms_err *err)
     return rc;
 }
 
-/* Waits until the helper has decided on the next step. */
+/*
+ * Runs the lookup helper process until it returns a result, restarting it if necessary. The result
+ * is stored in wait->done.
+ */
 static int ask_helper(struct wait *wait, const struct removal *removal, struct ms_err *err)
 {
     const struct supervisor *s = wait->s;
@@ -136,8 +139,8 @@ static int ask_helper(struct wait *wait, const struct removal *removal, struct m
     request->removed_id = removal->is_removed ? s->config.id : 0;
     request->removed_cluster_id = removal->cluster_id;
     /*
-     * Set this node's peer URLs explicitly, because a removed node may no longer be listed in
-     * --initial-cluster. Its URLs come from its data directory.
+     * Pass this node's peer URLs to the helper explicitly. If the node was removed from the
+     * cluster, --initial-cluster may no longer list them.
      */
     if (ms_config_own_urls(&s->config, request->config.advertise_peer_urls) != MS_OK) {
         return ms_err_set(err, MS_EINVAL, 0, "this node has no peer URL");
@@ -296,8 +299,8 @@ bool auto_membership_record_removal(struct supervisor *s)
         return false;
     }
     /*
-     * Setting up the node again needs a new process if this one has given up root's privileges or
-     * has used sockets from the service manager.
+     * Return true if this process can set up the node again. It cannot if it has given up root's
+     * privileges or has used sockets from the service manager.
      */
     return !s->user.must_switch && !s->listeners.is_activated;
 }

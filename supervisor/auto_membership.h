@@ -22,9 +22,9 @@ struct supervisor;
 int auto_membership_wait(struct supervisor *s, struct ms_err *err);
 
 /*
- * Marks the data directory as that of a removed member, and logs any failure. Returns true if this
- * process can set up the node again and wait to rejoin the cluster. If the result is false, that
- * wait begins only when the node is next started.
+ * Marks the data directory as that of a removed member, and logs any failure. Returns true if the
+ * node can wait to rejoin the cluster without restarting this process. Returns false if the process
+ * must be restarted first, or if marking the directory failed.
  */
 bool auto_membership_record_removal(struct supervisor *s);
 

@@ -37,9 +37,9 @@
 #define CANCEL_MS 1000
 
 /*
- * A node that has just started cannot take a backup until it has caught up. The schedule waits up
- * to STARTUP_MS for that without counting a failure. The status page does not signal changes, so
- * the schedule reads it every CHECK_MS.
+ * After startup, a backup waits up to STARTUP_MS for the node to catch up with the leader. This
+ * wait does not count as a failed backup. During the wait, the node's status page is polled every
+ * CHECK_MS.
  */
 #define STARTUP_MS 30000
 #define CHECK_MS   100
@@ -57,7 +57,10 @@ struct backup_schedule {
 
     bool must_find; /* True if the next step is to find the newest existing backup. */
     bool is_stopped;
-    /* Time at which to stop waiting for the node to catch up, or 0 once it has caught up. */
+    /*
+     * After startup, backups wait until the node has caught up with the leader. This is the
+     * deadline for that wait, or 0 once the node has caught up.
+     */
     struct ms_instant startup_ends_at;
     uint64_t retry_ms; /* Delay after the last failure, or 0 after a success. */
 
@@ -125,8 +128,8 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
     schedule->must_find = false;
     schedule->retry_ms = 0;
     /*
-     * Ignore a backup whose time is in the future. Its age is unknown, so the next backup is due
-     * now.
+     * Schedule the next backup one interval after the newest backup. If there is no backup, or its
+     * timestamp is in the future so that its age is unknown, the next backup is due now.
      */
     if (report->has_backup && report->time_s <= now_ms / 1000) {
         set_newest(schedule, report->time_s, report->size_bytes);
@@ -229,9 +232,9 @@ static int send_request(const struct backup_schedule *schedule, struct ms_err *e
     int rc = MS_OK;
 
     /*
-     * Include the data directory's random id in the source part of the backup's name. A member that
-     * has lost its data then starts a new series of backups. Two clusters with the same cluster id
-     * also get separate series.
+     * request.source becomes part of each backup's name, and identifies the series of backups.
+     * Include the data directory's random id, so that a member that has lost its data starts a new
+     * series. The id also separates two clusters that have the same cluster id.
      */
     (void)snprintf(request.source, sizeof(request.source), "m%" PRIu64 ".%08" PRIx32, s->config.id,
                    (uint32_t)s->datadir.data_id);
@@ -331,7 +334,7 @@ static void on_timer(uv_timer_t *timer)
     }
 }
 
-/* Reads the key file. Sets *has_changed if later backups must not use the previous key. */
+/* Reads the backup key file. Sets *has_changed if the previous keys were replaced or dropped. */
 static int load_keys(struct backup_schedule *schedule, bool *has_changed, struct ms_err *err)
 {
     const char *path = schedule->s->config.backup_key_file;

@@ -22,8 +22,9 @@ struct backup_schedule;
 int backup_schedule_create(struct supervisor *s, struct ms_err *err);
 
 /*
- * Applies the reloaded options, reads the key file again, and retries a failed backup at once. If
- * the key file cannot be read, returns an error that says what happens to later backups.
+ * Applies the reloaded options, reads the key file again, and retries a failed backup at once.
+ * Returns an error if the key file cannot be read. Backups then use the previous key. If there is
+ * none, they fail until the next reload.
  */
 int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err);
 

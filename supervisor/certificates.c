@@ -106,8 +106,7 @@ static void warn_about_expiry(struct certificates *certificates)
     }
 }
 
-/* Turns a successful load into a failure if it would replace a valid certificate with an expired
- * one. */
+/* Fails the load if the new certificate has expired and the current one has not. */
 static void reject_expired(const struct certificates *certificates, struct certificates_load *load)
 {
     const int64_t now_s = (int64_t)(ms_clock_wall_ms() / 1000);

@@ -37,14 +37,14 @@ struct certificates_poll {
     struct ms_tsan_sync handoff;
     struct ms_tls_settings settings;
     /*
-     * Value of certificates.generation when the check started. If the two differ later, the TLS
-     * settings were configured again during the check.
+     * Copy of certificates.generation from the start of the check. It is used to detect that the
+     * TLS settings were reconfigured while the check was running.
      */
     uint64_t generation;
     uint64_t fingerprint; /* Fingerprint of the files at the most recent check. */
     /*
-     * True if the TLS files are due to be reloaded. The check still postpones the reload if the
-     * files have changed again since the previous check.
+     * True if the TLS files need reloading. They are reloaded only once two consecutive checks find
+     * the same fingerprint.
      */
     bool may_load;
     bool has_loaded; /* True if loading the files was attempted. The result is in `load`. */
@@ -100,8 +100,9 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
                            struct ms_err *err);
 
 /*
- * Calls certificates_configure() at startup, before the supervisor switches to `user`. If the
- * certificate is self-signed, opens the files as `user`, because they are in the data directory.
+ * Calls certificates_configure() at startup, before the supervisor switches to `user`. The files of
+ * a self-signed certificate are stored in the data directory, which belongs to `user`, so they are
+ * accessed with that user's permissions.
  */
 int certificates_start(struct certificates *certificates, const struct ms_config *config,
                        const struct privileges_user *user, struct ms_err *err);

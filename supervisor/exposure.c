@@ -1,6 +1,6 @@
 /*
- * Warns about a client port that other machines can reach without authentication, or over which
- * they would send passwords without TLS. Also warns about an unprotected peer port.
+ * Warns if other machines can reach a client port that requires no authentication, or that accepts
+ * passwords without TLS. Also warns about an unprotected peer port.
  *
  * Whether authentication is enabled is replicated state, which a node learns only by applying its
  * Raft log. The warning about missing authentication therefore waits until the node has caught up.
@@ -10,8 +10,9 @@
 #include "supervisor/supervisor_private.h"
 
 /*
- * Maximum time that the warning about missing authentication waits for the node to catch up. A node
- * that is still behind serves its old state, so the warning applies.
+ * Maximum time to wait for the node to catch up before warning that authentication is disabled.
+ * After this time, the warning is based on the node's old state, because that is the state that the
+ * node serves to clients.
  */
 #define CATCH_UP_MS 10000
 
@@ -20,14 +21,20 @@ static uint64_t storaged_gauge(const struct supervisor *s, enum ms_metric metric
     return ms_metrics_peek(s->metrics_page, MS_ROLE_STORAGED, 0, metric);
 }
 
-/* Returns true if MS_METRIC_AUTH_ENABLED reflects everything in this node's log. */
+/*
+ * Returns true if MS_METRIC_AUTH_ENABLED is up to date, because no log entries remain to be
+ * applied.
+ */
 static bool has_caught_up(struct supervisor *s)
 {
     const struct worker *storaged = worker_table_by_role(&s->workers, MS_ROLE_STORAGED, 0);
     const uint64_t applied = storaged_gauge(s, MS_METRIC_STORE_APPLIED);
 
     if (storaged->generation == 0) {
-        /* Before storaged first starts, only a new cluster is known to have no users. */
+        /*
+         * storaged has not started yet, so the metric is still 0 (authentication off). That value
+         * is certain to be correct only if this node is creating a new cluster.
+         */
         return !s->datadir.was_used && s->config.join == 0;
     }
     return storaged->state == WORKER_RUNNING && applied > 0 &&

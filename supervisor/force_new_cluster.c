@@ -1,6 +1,7 @@
 /*
- * The new files are built in BUILDING_NAME. Renaming that directory to BUILT_NAME commits the
- * change. The files then replace the old ones, in steps that can be repeated after a crash.
+ * Implements --force-new-cluster in a way that survives a crash. The new cluster's files are first
+ * written to the directory BUILDING_NAME. Renaming that directory to BUILT_NAME commits the change.
+ * Its files then replace the old ones in the data directory, in steps that are safe to repeat.
  */
 #include "supervisor/force_new_cluster.h"
 
@@ -72,9 +73,10 @@ static int create_marker(const struct supervisor *s, struct ms_err *err)
 }
 
 /*
- * Stores the peer URLs that this node will have in the new cluster. If the advertised URL is just
- * etcd's default, uses the URLs that the node was first started with. The reason is that operators
- * often omit the usual options when they force a new cluster.
+ * Writes this node's peer URLs for the new cluster to dst.
+ *
+ * Operators often omit the usual options when they force a new cluster, so the advertised URL may
+ * be just etcd's default. In that case, the node keeps the URLs that it was first started with.
  */
 static int own_urls(const struct ms_config *config, char dst[static MS_PEER_URL_BYTES],
                     struct ms_err *err)
@@ -95,7 +97,10 @@ static int own_urls(const struct ms_config *config, char dst[static MS_PEER_URL_
 
 /* ---- building the new files ---- */
 
-/* Sets the new cluster's membership, and a random token that makes its id unique. */
+/*
+ * Makes this node the only member of the new cluster in `request`. Also sets a random cluster
+ * token, so that the new cluster gets a unique id.
+ */
 static int describe_cluster(struct ms_offline_request *request, struct ms_err *err)
 {
     struct ms_conf_member *self = &request->conf.members[0];
@@ -208,7 +213,10 @@ static int check_built(const struct supervisor *s, const char *name, struct ms_e
     return rc;
 }
 
-/* Replaces the entry `name` with the new one, unless there is none or it has already been moved. */
+/*
+ * Moves BUILT_NAME/`name` into the node's directory, replacing the old file or directory of that
+ * name. Does nothing if BUILT_NAME/`name` does not exist, for example because it was already moved.
+ */
 static int replace_entry(const struct supervisor *s, const char *name, struct ms_err *err)
 {
     char built[NAME_MAX];
@@ -306,8 +314,9 @@ int force_new_cluster_run(struct supervisor *s, struct ms_err *err)
         rc = set_exists(s, MARKER_NAME, &was_forced, err);
     }
     /*
-     * Check whether storaged has created its snapshot directory. The was_used flag alone does not
-     * show whether the node has data, because that flag is recorded with a delay.
+     * The node counts as having data if its snapshot directory exists or datadir.was_used is set.
+     * was_used is not enough, because it is recorded only some time after the first data is
+     * written.
      */
     if (rc == MS_OK) {
         rc = set_exists(s, MS_NODE_DIR_SNAPSHOTS, &has_data, err);

@@ -1,9 +1,9 @@
 /*
  * Implements --force-new-cluster, which makes this node the only member of a new cluster.
  *
- * The node restores its own data directory, as `metastorectl restore` would: it keeps every entry
- * of its log, gets a new cluster id that the old members cannot connect to, and continues at a
- * revision higher than any revision of the old cluster. It keeps its member id.
+ * The node backs up its own data directory and restores it, as `metastorectl restore` would. It
+ * keeps its member id and every entry of its log. It gets a new cluster id, so the old members
+ * cannot connect to it. Its revision jumps above every revision of the old cluster.
  *
  * The file `force-new-cluster` in the data directory records that the last start had the option.
  * The option is ignored while that file exists, so an option that was left in a unit file cannot

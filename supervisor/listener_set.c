@@ -23,10 +23,10 @@ union socket_address {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
     struct sockaddr_un local;
-    struct sockaddr_storage storage; /* Keeps a NUL after a path of the maximum length. */
+    struct sockaddr_storage storage; /* Leaves space for a NUL after a full local.sun_path. */
 };
 
-/* One socket that a set needs. */
+/* Describes a socket that the listener set must listen on. */
 struct wanted_socket {
     union socket_address address;
     socklen_t address_bytes;
@@ -334,7 +334,10 @@ void listener_set_close(struct listener_set *set)
         struct ms_err err;
 
         (void)close(set->fds[i]);
-        /* MS_EBUSY means that another process has taken over the path. */
+        /*
+         * Remove the socket file. Do not warn about MS_EBUSY, which means that another process now
+         * listens on that path.
+         */
         if (set->owns_file[i] && remove_stale(&address, &err) == MS_EIO) {
             ms_log_err(MS_LOG_WARN, "failed to remove a socket file", &err);
         }

@@ -52,14 +52,14 @@ int listener_set_bind_path(struct listener_set *set, const char *path, uint32_t 
                            struct ms_err *err);
 
 /*
- * Gives `security` to the sockets for which it is not decided yet. Lists the URLs of the sockets in
- * set->urls, as many as fit.
+ * Uses `security` as the default for every socket that has no security setting yet. Writes the
+ * sockets' URLs to set->urls, omitting those that do not fit.
  */
 void listener_set_finish(struct listener_set *set, uint32_t security);
 
 /*
- * Returns true if another machine could connect to a socket in the set that accepts one of the
- * kinds of connections in `security`.
+ * Returns true if a socket in the set is reachable from other machines. Considers only sockets that
+ * have at least one of the flags in `security`.
  */
 bool listener_set_is_exposed(const struct listener_set *set, uint32_t security);
 

@@ -12,7 +12,10 @@
 static int open_destination(const struct ms_config *config, const char *name, int *out_fd,
                             struct ms_err *err)
 {
-    /* With --user, root opens a file that the user could have replaced with a symbolic link. */
+    /*
+     * With --user, do not follow a symbolic link. The log file is opened as root, so that user
+     * could otherwise use a link to make root write to any file.
+     */
     const int no_follow = config->user[0] != '\0' ? O_NOFOLLOW : 0;
 
     /*

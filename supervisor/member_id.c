@@ -29,8 +29,8 @@ static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *e
 }
 
 /*
- * Rejects a directory that looks new but holds data in a subdirectory. Serving it as an empty store
- * would look like a loss of data.
+ * Fails if a subdirectory of node_dir holds a node's data or an unfinished restore. Otherwise the
+ * node would start with an empty store in node_dir, and that data would appear to be lost.
  */
 static int check_unused(const char *node_dir, struct ms_err *err)
 {
@@ -111,9 +111,9 @@ static bool is_listed(const struct ms_config *config, const char *urls)
 }
 
 /*
- * Rejects a Unix-domain socket as this node's peer URL if that URL comes only from the members
- * file. The file is not trusted, because storaged can edit it. Such a URL would make the node
- * create a socket file, and would let raftd connect to Unix-domain sockets.
+ * Fails if the members file gives this node a Unix-domain peer URL that is not also in the options.
+ * A compromised storaged could write such a URL into the file. The node would then create a socket
+ * file at that path, and allow raftd to connect to Unix-domain sockets.
  */
 static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
 {

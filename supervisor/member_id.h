@@ -14,20 +14,22 @@
 struct supervisor;
 
 /*
- * Completes the configuration from the data directory, and writes nothing. If the directory is new,
- * validates --initial-cluster, and leaves the id at 0. The node's own peer URLs are known
- * afterwards in either case. Returns MS_EUSAGE for invalid options.
+ * Loads the node's id from the data directory into *config, and determines the node's own peer
+ * URLs. If the directory is new, the id stays 0 and --initial-cluster is validated. Modifies no
+ * file. Returns MS_EUSAGE for invalid options.
  */
 int member_id_load(struct ms_config *config, struct ms_err *err);
 
 /*
- * If the id is still 0, finds it and records it in the data directory, which must be open. The peer
- * credentials must be loaded. Blocks for up to the request timeout. Does nothing with
- * --auto-membership, for which auto_membership.h finds the id.
+ * Determines this node's member id and records it in the data directory. Does nothing if the id is
+ * already known, or with --auto-membership (see auto_membership.h).
+ *
+ * Open the data directory and load the peer credentials first. Blocks for up to the request
+ * timeout.
  */
 int member_id_find(struct supervisor *s, struct ms_err *err);
 
-/* Durably records the id and the members of the configuration in the new data directory. */
+/* Durably writes this node's id and the member list from s->config to the new data directory. */
 int member_id_record(struct supervisor *s, struct ms_err *err);
 
 #endif

@@ -55,7 +55,10 @@ void node_events_stopped(const struct supervisor *s)
                     (int)s->exit_status);
 }
 
-/* Returns the cause of an exit that the supervisor did not request, and sets *what to a phrase. */
+/*
+ * Explains why a worker exited when the supervisor had not asked it to stop. Returns a short name
+ * for the cause, such as "hung". Sets *what to a description, such as "hung and was killed".
+ */
 static const char *explain_exit(const struct death_inputs *inputs, const struct death *death,
                                 const char **what)
 {

@@ -47,8 +47,9 @@ static int find_group(const char *name, gid_t *out, struct ms_err *err)
 }
 
 /*
- * Looks up USER[:GROUP], and gives the process the user's supplementary groups. A numeric user
- * needs no account, as is common in containers. Its default group then has the same number.
+ * Looks up USER[:GROUP], and gives the process the user's supplementary groups. USER may be a
+ * numeric id without an account, as is common in containers. In that case, the group id defaults to
+ * the user id.
  */
 static int adopt_groups(const char *option, struct privileges_user *user, struct ms_err *err)
 {
@@ -90,7 +91,10 @@ static int enter_dir(int parent_fd, const char *name, const struct privileges_us
     if (mkdirat(parent_fd, name, DIR_MODE) != 0) {
         return errno == EEXIST ? openat(parent_fd, name, O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
     }
-    /* The parent may belong to the user, who could have replaced the directory with a link. */
+    /*
+     * Use O_NOFOLLOW, because `user` may own the parent directory. That user could replace the new
+     * directory with a symbolic link, and so make fchown() hand over the link's target.
+     */
     fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0 && fchown(fd, user->uid, user->gid) != 0) {
         const int saved = errno;
@@ -155,8 +159,9 @@ int privileges_open_datadir(const struct ms_config *config, struct privileges_us
     int rc = config->user[0] == '\0' ? MS_OK : adopt_groups(config->user, user, err);
 
     /*
-     * Check that the sandboxed workers can use the directory before creating any files in it. Files
-     * that root creates would make a later start with --user fail.
+     * Fail before creating any files if the sandboxed workers cannot use the data directory.
+     * Otherwise a failed start as root would leave files owned by root, and a retry with --user
+     * would fail too.
      */
     if (rc == MS_OK && !user->must_switch && config->sandbox == MS_SANDBOX_ON) {
         rc = ms_sandbox_check_dir(config->node_dir, err);

@@ -57,7 +57,7 @@ static bool add_hosts(X509 *certificate, const char *urls)
               add_host(names, "::1");
 
     while (ok && ms_listen_urls_next(&urls, &url)) {
-        url.host[strcspn(url.host, "%")] = '\0'; /* A certificate has no IPv6 zones. */
+        url.host[strcspn(url.host, "%")] = '\0'; /* Strip an IPv6 suffix such as %eth0. */
         ok = add_host(names, url.host);
     }
     ok = ok && X509_add1_ext_i2d(certificate, NID_subject_alt_name, names, 0, 0) == 1;
@@ -75,9 +75,9 @@ static bool add_extension(X509 *certificate, int nid, const char *value)
 }
 
 /*
- * Sets a random serial number, and a subject that contains it. A client that trusts the
- * certificates of several nodes looks them up by subject. The subject has no common name, because a
- * common name would be taken as a user name.
+ * Sets a random serial number, and includes it in the subject to make the subject unique. Each node
+ * needs its own subject, because clients look up trusted certificates by subject. The subject has
+ * no common name, because a common name would be taken as a user name.
  */
 static bool set_identity(X509 *certificate)
 {
@@ -115,7 +115,8 @@ static bool fill_and_sign(X509 *certificate, EVP_PKEY *key, const char *urls)
 
 /*
  * Opens a subdirectory, which is created if it is missing, and closes parent_fd. Returns -1 with
- * errno set on failure. Symbolic links are rejected, because storaged could have created them.
+ * errno set on failure. Does not follow a symbolic link, because a compromised storaged could
+ * create one to redirect the supervisor to another directory.
  */
 static int descend(int parent_fd, const char *name)
 {
@@ -145,7 +146,9 @@ static bool needs_new_files(int dir_fd)
     if (fd < 0) {
         return errno == ENOENT;
     }
-    /* An unreadable certificate is kept. Loading it then reports the cause. */
+    /*
+     * Do not replace a certificate that cannot be parsed. The error is reported when it is loaded.
+     */
     pem = BIO_new_fd(fd, BIO_NOCLOSE);
     if (pem != NULL) {
         certificate = PEM_read_bio_X509(pem, NULL, NULL, (char[]){""});

@@ -118,7 +118,7 @@ void audit_pump(struct audit *audit)
     }
     sent = send(audit->fd, audit->buffer + audit->start, audit->end - audit->start, MSG_NOSIGNAL);
     if (sent < 0) {
-        /* Keep the records. If the supervisor has closed the socket, this process ends soon. */
+        /* Keep the records, and try to send them again in the next call. */
         return;
     }
     audit->start += (size_t)sent;

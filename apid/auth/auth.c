@@ -41,8 +41,9 @@ struct identity {
     enum ms_result_code code; /* MS_RESULT_OK if `user` is valid */
     uint32_t user;
     /*
-     * True if the credentials suggest that this member's copy of the auth state is out of date.
-     * Authentication might then be enabled even if the copy says that it is disabled.
+     * True if this member's copy of the auth state may be out of date, for example because the
+     * token names a user that is newer than the copy. Authentication might then be enabled even if
+     * the copy says that it is disabled.
      */
     bool suggests_newer_state;
 };
@@ -131,8 +132,9 @@ static struct identity identify_password(const struct auth *auth, const struct m
 }
 
 /*
- * Identifies the user who sent a request. `previous` is the user that was identified earlier for
- * the same request or stream, or 0. That user is reused if it still exists.
+ * Identifies the user who sent a request. `previous` is the user identified earlier for the same
+ * request or stream, or 0. If that user still exists, it is returned without checking the
+ * credentials again.
  */
 static struct identity identify(struct auth *auth, struct http_exchange *exchange,
                                 uint32_t previous, struct credentials *credentials)
@@ -182,9 +184,9 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange,
 /* ---- steps shared by all calls ---- */
 
 /*
- * Counts and audits a login that ends without a result, as a failed login. Such a login still lets
- * a client test a password: a correct password that is cached is accepted at once, so having to
- * wait suggests that the guess is wrong.
+ * Records an unfinished login as a failure in the metrics and the audit log. Otherwise, an attacker
+ * could guess passwords unnoticed: a correct, cached password is accepted at once, so the attacker
+ * could simply abandon every login that has to wait.
  */
 static void record_incomplete_login(struct auth_call *call)
 {

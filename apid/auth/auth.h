@@ -5,9 +5,9 @@
  * The user is taken from a token or from HTTP Basic credentials. Without either, it is the common
  * name of the client certificate. While authentication is disabled, no request is rejected.
  *
- * This member's copy of the users and roles can lag behind the cluster. Before a request is
- * rejected, the copy is therefore brought up to date, except during an outage, and the request is
- * checked again. A user that was just added through another member is thus accepted.
+ * This member's copy of the users and roles can lag behind the cluster. It may, for example, lack a
+ * user that was just added. Before rejecting a request, this module therefore updates the copy and
+ * checks the request again. The update is skipped during an outage.
  */
 #ifndef METASTORE_APID_AUTH_AUTH_H
 #define METASTORE_APID_AUTH_AUTH_H
@@ -45,8 +45,8 @@ struct auth_call {
     struct ms_instant deadline;
     struct http_exchange *exchange;
     /*
-     * The origin for the audit record that is written if a login ends without a result. May be
-     * NULL. For auth_login(), the origin must already contain the user name that the client claims.
+     * Identifies the client in the "login not completed" audit record. If NULL, that record is not
+     * written. Before auth_login(), the caller must store the client's claimed user name in it.
      */
     struct audit_origin *origin;
     struct ms_auth_request request; /* for auth_admit(): what the user must be permitted to do */
@@ -57,7 +57,7 @@ struct auth_call {
     bool is_linearizable;
     /* The user's ID, as for *user in auth_admit_now(). It is set even if permission is denied. */
     uint32_t user;
-    bool is_recorded; /* set if this module has recorded the call as a failed login */
+    bool is_recorded; /* true if the call was already counted as a failed login */
     /* The remaining fields are private. */
     struct auth *auth;
     void (*resume)(struct auth_call *call); /* the step that follows the pending store call */
@@ -117,8 +117,8 @@ void auth_login(struct auth *auth, struct auth_call *call, struct ms_auth_bytes 
 void auth_hash_password(struct auth *auth, struct auth_call *call, struct ms_auth_bytes password);
 
 /*
- * Creates the origin of a request for the audit log, without a user. It lives as long as the
- * request. `api` and `method` must be static.
+ * Creates the audit log's description of where a request came from, with no user set. The result is
+ * valid until the request ends. `api` and `method` must be static strings.
  */
 struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchange *exchange,
                                         const char *api, const char *method);
@@ -127,15 +127,15 @@ struct audit_origin *auth_create_origin(struct audit *audit, struct http_exchang
 void auth_name_user(const struct auth *auth, uint32_t user, struct audit_origin *origin);
 
 /*
- * Like auth_name_user(), for the result of auth_admit(). After a wrong password, uses the name that
- * the client has claimed.
+ * Puts the name of the user that auth_admit() identified into `origin`, which may be NULL. If the
+ * password was wrong, uses the name that the client tried to log in with.
  */
 void auth_name_caller(const struct auth_call *call, const struct store_result *result,
                       struct audit_origin *origin);
 
 /*
- * Cancels a call without running its callback. Does nothing if the call is not pending. A password
- * that has not been accepted yet is counted and audited as a failed login.
+ * Cancels a call without running its callback. Does nothing if the call is not pending. If the
+ * call's password has not been accepted yet, the call is counted and audited as a failed login.
  */
 void auth_cancel(struct auth_call *call);
 

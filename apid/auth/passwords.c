@@ -19,7 +19,7 @@ enum scope {
     SCOPE_COUNT
 };
 
-/* Counts the login queues and the failed logins of one network, subnet or client address. */
+/* A source of login attempts: one network, subnet or client address. */
 struct origin {
     struct ms_id_node node; /* node.id is the hash of the address prefix */
     size_t queue_count;
@@ -65,14 +65,17 @@ struct passwords {
 
     struct ms_hash_table queues;
     struct ms_hash_table origins;
-    /* the login queues that have held a job at some time since the last passwords_pump() */
+    /* the login queues that have jobs; passwords_pump() removes those that have become empty */
     struct ms_queue active;
-    /* the login queues that are not in `active`, ordered by their forget_at time */
+    /* all other login queues, which are empty; ordered by forget_at */
     struct ms_queue idle;
     struct ms_queue hash_jobs;
-    /* the grouping of addresses (network, subnet or address) that selects the next login queue */
+    /*
+     * Login queues are served round-robin by client network, by subnet and by address, in rotation.
+     * This field says which of the three is used next.
+     */
     enum scope turn;
-    /* the highest round-robin position that has been assigned to a struct origin */
+    /* counter from which origin.position is assigned */
     uint64_t last_position;
     uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
     struct secret_cache verified;
@@ -139,9 +142,9 @@ static struct login_queue *find_queue(const struct passwords *passwords, uint64_
 /*
  * Returns the ID of the queue for a login attempt. The queue might not exist yet.
  *
- * Once an address has PASSWORDS_ADDRESS_QUEUES_MAX queues, its further user names share one queue,
- * whose ID is that of the address. No old queue is removed to make space, because an attacker could
- * use that to end a login delay.
+ * Each pair of client address and user name has its own queue, up to PASSWORDS_ADDRESS_QUEUES_MAX
+ * per address. Further user names from that address share one queue. Evicting an old queue instead
+ * would let an attacker cancel that queue's delay after failed logins.
  */
 static uint64_t queue_id(const struct passwords *passwords, const struct password_attempt *attempt)
 {
@@ -350,8 +353,11 @@ static uint32_t look_up_user(struct password_job *job, const struct ms_auth *sta
 }
 
 /*
- * Completes the jobs at the front of the queue whose passwords are cached, unless the queue is
- * delayed. If the queue is then empty, it is destroyed, or kept as idle if it has failed logins.
+ * Accepts logins from the front of the queue for as long as their passwords are in the cache of
+ * correct passwords. Accepts none before queue->ready_at.
+ *
+ * An empty queue is destroyed, unless it has a count of failed logins to remember. Such a queue
+ * moves to the idle list.
  */
 static void advance(struct passwords *passwords, struct login_queue *queue,
                     const struct ms_auth *state, struct ms_instant now)
@@ -375,9 +381,9 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
 }
 
 /*
- * Returns true if login queue `a` should be served before `b`. `turn` selects the rule. Networks
- * and subnets are served round-robin. Among addresses, the one with the fewest failed logins goes
- * first.
+ * Returns true if login queue `a` should be served before `b`. Compares their networks, then their
+ * subnets, then their addresses, starting at the scope `turn`. Different networks or subnets go in
+ * round-robin order. Otherwise the address with fewer failed logins goes first.
  */
 static bool precedes(const struct login_queue *a, const struct login_queue *b, enum scope turn)
 {
@@ -430,8 +436,8 @@ void passwords_pump(struct passwords *passwords, const struct ms_auth *state, st
     }
     passwords->due_ns = UINT64_MAX;
     /*
-     * Iterating is safe although advance() runs the callbacks of jobs. A callback can add a queue
-     * to passwords->active, but cannot remove one.
+     * advance() runs job callbacks. They cannot remove a queue from passwords->active, so `node`
+     * stays valid during that call.
      */
     for (node = ms_queue_first(&passwords->active); node != NULL;) {
         queue = MS_CONTAINER_OF(node, struct login_queue, link);

@@ -24,13 +24,16 @@
 #include "common/queue.h"
 
 /*
- * Soft limit on the number of login queues. At the limit, a new queue replaces the one that has
- * been empty for longest. If no queue is empty, the new queue is added anyway. The number of queues
- * is then bounded by the number of pending requests.
+ * Soft limit on the number of login queues (one per user and client address). At the limit, a new
+ * queue replaces the one that has been empty longest. The limit is exceeded only if every queue
+ * holds a pending login.
  */
 #define PASSWORDS_QUEUES_MAX 65536
 
-/* When an address has this many queues, all its other user names share one additional queue. */
+/*
+ * Maximum number of user names per client address that get their own login queue. Logins from that
+ * address with any further user name share one queue.
+ */
 #define PASSWORDS_ADDRESS_QUEUES_MAX 256
 
 /*
@@ -93,8 +96,8 @@ int passwords_verify(struct passwords *passwords, struct password_job *job);
 void passwords_hash(struct passwords *passwords, struct password_job *job);
 
 /*
- * Cancels a pending job. If the job verifies a password, the cancellation can count as a failed
- * login attempt.
+ * Cancels a pending job. Canceling a login that is next in line to be verified counts as a failed
+ * login, so that canceling does not help a client to guess passwords.
  */
 void passwords_cancel(struct passwords *passwords, struct password_job *job);
 

@@ -18,9 +18,9 @@ _Static_assert(sizeof(VERSION_PLACEHOLDER) - 1 == CONSOLE_VERSION_DIGITS,
 
 /*
  * Content-Security-Policy of the console. It keeps untrusted keys and values from becoming markup
- * or code, even if a console script has a bug. Two rules together stop scripts from inserting any
- * markup or code. One makes the browser accept markup and code only as Trusted Types objects. The
- * other forbids creating such objects.
+ * or code, even if a console script has a bug. require-trusted-types-for lets scripts insert markup
+ * or code only through Trusted Types objects, and trusted-types 'none' forbids creating those
+ * objects.
  */
 static const char policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

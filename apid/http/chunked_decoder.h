@@ -31,7 +31,10 @@ struct phr_chunked_decoder {
      * bytes instead.
      */
     size_t bytes_left_in_chunk;
-    /* libh2o sets this field. This decoder ignores the field and always consumes trailers. */
+    /*
+     * Unused, because this decoder always consumes trailers. The field exists because libh2o sets
+     * it.
+     */
     char consume_trailer;
     char _hex_count; /* Number of bytes read so far from the chunk-size line. */
     char _state;

@@ -139,16 +139,16 @@ void *http_stream(struct http_exchange *exchange, size_t size_bytes,
                   const struct http_stream_events *events);
 
 /*
- * Turns a request whose state came from http_attach() into a call with a streamed response. Later
- * requests on the same connection then no longer wait for this response. The on_body and on_gone
- * callbacks in `events` are not used.
+ * Switches a request to a streamed response, so that later requests on the same connection no
+ * longer wait for it. The request's state must have been allocated with http_attach().
+ * events->on_body and events->on_gone are not used.
  */
 void http_stream_response(struct http_exchange *exchange, const struct http_stream_events *events);
 
 /*
- * Usage thresholds above which a connection accepts no new long-lived call. The values are eighths
- * of the connection's stream and memory limits. For example, a new watch is accepted only while
- * usage is below 6/8 of the limits. The remainder is kept for more urgent calls.
+ * How full a connection may be, in eighths of its stream and memory limits, and still accept a
+ * long-lived call. For example, a new watch is accepted only below 6/8 of both limits. The rest is
+ * reserved for more urgent calls.
  */
 enum http_stream_share {
     HTTP_SHARE_WAITING = 6, /* Limit for watches, locks and other calls that wait for events. */

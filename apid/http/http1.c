@@ -40,10 +40,7 @@
  */
 #define BODY_SLACK_BYTES ((size_t)4 << 20)
 
-/*
- * The libh2o response generator for all responses that apid creates. By comparing a response's
- * generator with this one, apid can tell its own responses from those that libh2o creates.
- */
+/* Passed to h2o_start_response() to mark a response as created by apid, not by libh2o itself. */
 static h2o_generator_t apid_generator;
 
 /* Holds a large response body until it is sent. */
@@ -403,8 +400,8 @@ static void on_client_read(h2o_socket_t *socket, const char *error)
     }
     if (!exchange->is_sending) {
         /*
-         * No write is active, so end the request now. Ending it takes a write, and only one write
-         * may be active at a time. If a write is active, on_proceed() ends the request later.
+         * Ending the request takes a write, and libh2o allows only one write at a time. If a chunk
+         * is still being written, on_proceed() ends the request instead.
          */
         h2o_send(exchange->request, NULL, 0, H2O_SEND_STATE_ERROR);
     }
@@ -509,9 +506,9 @@ static bool is_idle(const struct http_connection *connection)
 }
 
 /*
- * Asks an HTTP/1 connection to close. Does nothing for HTTP_CLOSE_ANNOUNCE and
- * HTTP_CLOSE_GRACE_OVER, the steps of a graceful shutdown. During that shutdown, libh2o already
- * tells clients to disconnect, by adding "Connection: close" to each response.
+ * Asks an HTTP/1 connection to close. The graceful shutdown modes (HTTP_CLOSE_ANNOUNCE and
+ * HTTP_CLOSE_GRACE_OVER) need no action here, because libh2o adds "Connection: close" to each
+ * response during a shutdown.
  */
 static void close_connection(struct http_connection *connection, enum http_close how)
 {
@@ -527,8 +524,8 @@ static void close_connection(struct http_connection *connection, enum http_close
 static enum http_phase phase_of(const struct http_connection *connection)
 {
     /*
-     * Do not use http_connection_phase() while a request is being handled. That function infers the
-     * phase from whether the socket is being read, and apid keeps reading during a request.
+     * http_connection_phase() cannot tell that a request is being handled. It expects reading from
+     * the socket to stop during a request, but apid keeps reading.
      */
     return connection->protocol_state != NULL ? HTTP_RESPONDING : http_connection_phase(connection);
 }
@@ -637,8 +634,8 @@ void http1_setup(struct http_server *server)
     h2o_create_filter(path, sizeof(h2o_filter_t))->on_setup_ostream = on_setup_ostream;
     h2o_context_init(&server->context, server->loop, config);
     /*
-     * Disable libh2o's request timeout, by detaching it from the event loop. libh2o still adds
-     * connections to the timeout's list, but they never expire.
+     * Disable libh2o's request timeout. libh2o still uses the timeout object, but the event loop no
+     * longer checks it.
      */
     h2o_timeout_dispose(server->loop, &server->context.http1.req_timeout);
 }

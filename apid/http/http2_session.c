@@ -63,8 +63,8 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
 {
     static const char reason[] = "too_many_pings";
     /*
-     * A ping while no call is open counts as needless only without TLS. etcd does not limit pings
-     * on TLS connections, so clients that send such pings over TLS must also work here.
+     * On a plaintext connection, a ping is needless if no call is open. TLS connections are exempt
+     * from this rule for compatibility with etcd, which does not limit pings over TLS.
      */
     const bool is_needless = connection->stream_count == 0 && connection->base->tls == NULL;
 
@@ -75,9 +75,9 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
         return;
     }
     /*
-     * Send GOAWAY with the highest possible stream ID, because requests that arrived after the PING
-     * may still be executed. A lower ID would tell the client that it can safely retry them. If
-     * memory is exhausted, the connection is closed without a GOAWAY.
+     * A client may retry any request whose stream ID is above the ID in GOAWAY. Requests that
+     * arrived after the PING may still be executed here, so send the highest possible ID to prevent
+     * such retries. If memory is exhausted, the connection is closed without a GOAWAY.
      */
     (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE, INT32_MAX,
                                 NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)reason,
@@ -86,9 +86,10 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
 }
 
 /*
- * Returns true if there is enough memory for another stream on this connection. Streams have a
- * per-connection and a server-wide memory limit. Usage must be below the given number of eighths of
- * each limit. A connection that uses very little memory is exempt from the server-wide limit.
+ * Returns true if there is enough memory for another stream on this connection. The memory for
+ * request headers is limited per connection and for the whole server. Usage must be below the
+ * fraction eighths/8 of both limits. A connection that uses very little memory is exempt from the
+ * server's limit.
  */
 static bool has_memory(const struct http2_connection *connection, unsigned eighths)
 {

@@ -14,8 +14,8 @@
 /* Requests with larger headers are rejected with 431. The limit is advertised to clients. */
 #define HTTP2_HEADER_LIST_BYTES_MAX (64 << 10)
 /*
- * Maximum abuse budget (the allowance for wasteful frames) of a connection without streams. See
- * http2_charge().
+ * Each connection has a budget for frames that do no useful work; see http2_charge(). This is the
+ * budget's upper limit while the connection has no streams.
  */
 #define HTTP2_CREDIT_MAX 10000
 /*
@@ -46,9 +46,9 @@ struct http2_connection {
     /* True if the server is withholding a flow control window update from at least one stream. */
     bool has_deferred_windows;
     /*
-     * True if the client has sent SETTINGS since libnghttp2 last sent headers. The next header
-     * block might then have to announce a new table size (RFC 7541 4.2), which only libnghttp2 can
-     * do.
+     * True if the client has sent SETTINGS since the server's last HEADERS frame. While this is
+     * true, apid lets libnghttp2 encode the gRPC trailers instead of writing them itself, because
+     * they may have to announce a new size of the header compression table (RFC 7541 4.2).
      */
     bool has_new_settings;
     /* Timer entry that is active while a flush is scheduled for this event loop iteration. */
@@ -105,7 +105,7 @@ struct http2_stream {
     size_t body_bytes;
     size_t body_capacity_bytes;
     uint64_t received_bytes; /* Total number of body bytes received. */
-    /* Size of the flow control window update that is being withheld from the client. */
+    /* Received bytes for which the server is delaying the WINDOW_UPDATE, to slow the client. */
     size_t deferred_window_bytes;
     /*
      * Bytes of the request body that the request's handler has received and still buffers; see
@@ -140,8 +140,8 @@ uint8_t *http2_extend_output(struct http2_connection *connection, size_t len_byt
 void http2_charge(struct http2_connection *connection, int32_t cost);
 
 /*
- * Ignores a received frame unless it is a PING. If the client pings too often, closes the
- * connection with the GOAWAY frame that gRPC clients know as "too_many_pings".
+ * Closes the connection if the client sends PING frames too often, using the GOAWAY frame that gRPC
+ * clients know as "too_many_pings". Does nothing for other frame types.
  */
 void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame);
 

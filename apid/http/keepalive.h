@@ -16,7 +16,7 @@
 struct keepalive_options {
     uint64_t min_time_ms; /* Minimum interval between a client's pings. 0 allows any interval. */
     uint64_t interval_ms; /* Silence after which the server pings. 0 disables the check. */
-    uint64_t timeout_ms;  /* Further silence after which the server closes. 0 disables the check. */
+    uint64_t timeout_ms;  /* Time to wait for a reply to a ping before closing. 0 disables pings. */
 };
 
 /* The state of one connection. Initialize it with has_received set, and all else zeroed. */
@@ -25,7 +25,7 @@ struct keepalive {
     bool has_sent;     /* The owner sets this flag when the server sends HEADERS or DATA. */
     bool is_probing;   /* The server has sent a ping, and the client has been silent since. */
     uint8_t strikes;   /* Number of the client's pings that came too early. */
-    /* Start of the client's silence or, while is_probing is set, the time of the server's ping. */
+    /* When data from the client was last seen. If is_probing is set, when the ping was sent. */
     struct ms_instant since;
     struct ms_instant pinged_at; /* Time of the client's last ping, or 0. */
 };
@@ -42,9 +42,11 @@ enum keepalive_action keepalive_check(struct keepalive *state,
                                       struct ms_instant now);
 
 /*
- * Records a ping from the client. Returns false on the third early ping since the server last sent
- * HEADERS or DATA. A ping is early if it follows the previous one within min_time_ms. If
- * is_needless is true, because no call is open, that minimum is two hours.
+ * Records a ping from the client. Returns false if the client has pinged too early three times
+ * since the server last sent HEADERS or DATA.
+ *
+ * A ping is too early if it comes less than min_time_ms after the previous ping. Set is_needless if
+ * the client has no open call; pings must then be two hours apart.
  */
 bool keepalive_allows_ping(struct keepalive *state, const struct keepalive_options *options,
                            bool is_needless, struct ms_instant now);

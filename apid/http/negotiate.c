@@ -105,8 +105,8 @@ void http_protocols_init(struct http_server *server)
 void http_negotiate(struct http_connection *connection, bool may_be_plain)
 {
     /*
-     * If the connection must be closed before its protocol is known, close it as an HTTP/1
-     * connection.
+     * Assume HTTP/1 until the protocol is known, so that the HTTP/1 code can close the connection
+     * during negotiation.
      */
     connection->protocol = &http1_protocol;
     connection->socket->data = connection;

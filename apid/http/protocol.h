@@ -24,7 +24,7 @@ enum http_close {
      */
     HTTP_CLOSE_GRACE_OVER,
     HTTP_CLOSE_WHEN_IDLE, /* Close as soon as no request is in progress. */
-    /* Like HTTP_CLOSE_WHEN_IDLE, but do not wait for incomplete requests. */
+    /* Like HTTP_CLOSE_WHEN_IDLE, but reject requests that have not fully arrived. */
     HTTP_CLOSE_REJECT_INCOMPLETE,
 };
 

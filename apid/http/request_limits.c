@@ -6,10 +6,10 @@
  * A request uses memory from its first byte until its response is sent. libh2o does not notify apid
  * of incomplete requests, so each check adds up the sizes of all requests.
  *
- * If the total exceeds half of the memory limit, incomplete requests that arrive slowly are
- * rejected. If the total exceeds the whole limit, any incomplete request can be rejected. The check
- * rejects the requests of the oldest connection first, and stops once the total is below the
- * exceeded threshold. It skips connections that use less than an equal share of the limit.
+ * While the total exceeds half of the memory limit, the check rejects incomplete requests that
+ * arrive slowly. While it exceeds the whole limit, the check also rejects other incomplete
+ * requests. It starts with the oldest connection, and skips connections that use little memory (see
+ * share_bytes).
  */
 #include "apid/http/request_limits.h"
 

@@ -44,7 +44,10 @@ void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chun
         return;
     }
     if (last->spare_bytes < len_bytes) {
-        /* Size the chunk by the backlog, so that streams with short queues waste little memory. */
+        /*
+         * Make the new chunk proportional to the amount of queued data, so that a short queue
+         * wastes little memory.
+         */
         const size_t wanted_bytes = 2 * (queue->len_bytes + len_bytes);
 
         last = http_chunk_create(wanted_bytes < PACKED_CHUNK_BYTES ? wanted_bytes

@@ -9,9 +9,7 @@
 struct change_call {
     struct call call;
     struct store_member_change change;
-    /*
-     * Reads the key that has the same name as the request path, to check whether such a key exists.
-     */
+    /* Checks whether the request path is also the name of a stored key. */
     struct store_read_request read_request;
     struct ms_op op;
 };

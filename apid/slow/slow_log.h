@@ -17,7 +17,7 @@ struct slow_log {
     uint64_t threshold_ns; /* UINT64_MAX if slow requests are not reported */
     struct ms_metrics *metrics;
     const struct auth *auth;
-    /* time at which the rate limit allows a full burst of lines again */
+    /* time at which the rate limit will again allow SLOW_LOG_BURST lines at once */
     struct ms_instant refilled_at;
     /* number of slow requests that were not logged since the last log line */
     uint64_t suppressed;

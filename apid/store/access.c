@@ -42,8 +42,8 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
         access_out_of_memory();
     }
     /*
-     * Ignore users and roles that are older than the current ones. A restarted storaged can report
-     * them while it replays old entries, and accepting them would bring back revoked permissions.
+     * Never go back to an older auth state, because that could restore revoked permissions.
+     * storaged can send an older state while it replays the log after a restart.
      */
     if (rc == MS_OK && received.index >= store->auth.index) {
         ms_auth_fini(&store->auth);

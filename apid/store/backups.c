@@ -132,8 +132,8 @@ bool backups_on_chunk(struct store *store, const struct ms_backup_chunk *chunk,
         return false;
     }
     /*
-     * Check the permission for every chunk, because the snapshot can contain data that was written
-     * after the user's permission was revoked.
+     * Check the user's permission again for every chunk. It may have been revoked since the
+     * request, and the user must not receive data that was written after that.
      */
     if (!store_authorize(store, backup->user, &(struct ms_auth_request){.need = MS_NEED_ROOT},
                          &denial)) {

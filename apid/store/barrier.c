@@ -8,7 +8,9 @@
  * long.
  */
 #define OVERLAP_MIN_NS UINT64_C(5000000)
-/* With this many READ_INDEX requests outstanding, further ones are spaced out in time. */
+/*
+ * Once this many READ_INDEX requests are outstanding, a minimum interval between requests applies.
+ */
 #define OVERLAP_BURST 8
 
 static struct barrier_read *op_of(struct ms_queue_node *node)
@@ -64,9 +66,9 @@ static bool is_sole_voter(const struct ms_raft_status *status)
 }
 
 /*
- * Returns true if this node held a valid leader lease at the time when `status`, including its
- * commit index, was read. It is enough to check that the lease in `status` is still valid now,
- * because it was then also valid at that earlier time.
+ * Returns true if the leader lease in `status` has not expired yet. This proves that this node was
+ * still the leader when the caller read `status`, so the commit index in `status` can be used for a
+ * linearizable read.
  */
 static bool holds_lease(const struct barrier *barrier, const struct ms_raft_status *status)
 {
@@ -91,10 +93,10 @@ enum barrier_wait barrier_check(struct barrier *barrier, bool serializable, raft
     }
     if (is_sole_voter(status) && status->member_count <= 1) {
         /*
-         * The read need not wait for the commit index, because this node is the only member and
-         * applies each write before acknowledging it. However, storaged might be rebuilding the
-         * store. The read therefore still waits until the store has applied barrier->floor, the
-         * minimum index that storaged has set for reads.
+         * This node is the only member, and it applies each write before acknowledging it. The
+         * store thus has all acknowledged writes, unless storaged is rebuilding it. To cover a
+         * rebuild, wait until the store has applied barrier->floor, the minimum index that storaged
+         * has set for reads.
          */
         *index = barrier->floor;
         return passes_floor(barrier) ? BARRIER_NOW : BARRIER_FOR_APPLIED;

@@ -73,14 +73,14 @@ struct barrier_port {
      */
     bool (*has_budget)(void *ctx);
     /*
-     * serve() performs the read `op`. reject() fails the read, and `reason` is an enum
-     * ms_reject_reason. The read is no longer in any of the barrier's queues when either function
-     * is called. If storaged performs the reads (store_waits is true), serve() must pass op->index
-     * to storaged, which delays the read until that log index is applied.
+     * Performs the read `op`. If store_waits is true, serve() must pass op->index to storaged,
+     * which delays the read until that log index is applied. The barrier removes a read from its
+     * queues before it calls serve() or reject().
      */
     void (*serve)(void *ctx, struct barrier_read *op);
     /* Optional. Reports that the read index of a read has arrived. */
     void (*on_index)(void *ctx, struct barrier_read *op);
+    /* Fails the read `op`. `reason` is an enum ms_reject_reason. */
     void (*reject)(void *ctx, struct barrier_read *op, uint32_t reason);
 };
 
@@ -178,9 +178,9 @@ void barrier_on_raft_replaced(struct barrier *barrier);
 void barrier_on_store_replaced(struct barrier *barrier);
 
 /*
- * Marks the store as readable, and releases the reads that were waiting for the store to open. Pass
- * true for is_new if the store that opened is a replacement for the previous one. In that case,
- * reads still wait until the new store has applied the log up to the index given in `floor`.
+ * Marks the store as readable, and releases the reads that were waiting for the store to open. Set
+ * is_new if the store has been replaced. Reads then keep waiting until the new store has applied
+ * the log up to index `floor`.
  */
 void barrier_on_store_opened(struct barrier *barrier, raft_index floor, bool is_new);
 

@@ -1,7 +1,8 @@
 /*
- * Implements cursors. A page in ascending key order is a range read that starts after the last key
- * of the previous page. A page in any other order is a read-only transaction, which looks up the
- * next keys from the outline.
+ * Implements cursors. For ascending key order, each page is a range read that starts after the
+ * previous page's last key. For any other order, the sorted keys are already listed in the result's
+ * outline (common/kv/outline.h). Each page is then a read-only transaction that looks up the next
+ * keys in that list.
  */
 #include "apid/store/cursor.h"
 
@@ -12,8 +13,8 @@
 #include "apid/store/private.h"
 
 /*
- * Limits the number of keys in a page to about its size divided by this value. The limit is needed
- * because each key adds overhead, however small the key is.
+ * A page of page_bytes holds at most about page_bytes / KEY_SHARE_BYTES keys. The number of keys is
+ * limited because even a tiny key has a fixed overhead.
  */
 #define KEY_SHARE_BYTES 128
 

@@ -54,22 +54,23 @@ struct store_cursor {
 };
 
 /*
- * Protects the revision at which the cursor will read `range`, until the cursor is closed. Call
- * this function for every range as soon as the outline has arrived.
+ * Keeps automatic compaction from removing the revision at which the cursor will read `range`. The
+ * protection lasts until the cursor is closed. Call this function for every range as soon as the
+ * outline of the result (common/kv/outline.h) has arrived.
  */
 void store_cursor_hold(struct store_cursor *cursor, const struct ms_op *range);
 
 /*
- * Moves the cursor to the start of `range`. The range and the keys of its outline must stay valid
- * until the last page. `outline` may be NULL if the range has no limit and is in ascending key
- * order. Otherwise the outline must have at least one key.
+ * Moves the cursor to the start of `range`. `outline` (common/kv/outline.h) must describe a result
+ * with at least one key. It may be NULL only if the range has no limit and is in ascending key
+ * order. The range and the outline's keys must stay valid until the last page has been read.
  */
 void store_cursor_seek(struct store_cursor *cursor, const struct ms_op *range,
                        const struct ms_outline *outline);
 
 /*
- * Reads the next page. The page ends at the latest with the key that brings its size to page_bytes.
- * The `done` callback may run before this function returns.
+ * Reads the next page. No more keys are added once the page has reached page_bytes, so only its
+ * last key can exceed that limit. The `done` callback may run before this function returns.
  */
 void store_cursor_read(struct store_cursor *cursor, size_t page_bytes);
 

@@ -139,8 +139,8 @@ bool inflight_oldest_sent(const struct inflight *table, struct ms_instant *out)
 bool inflight_rejected(struct inflight_op *op)
 {
     /*
-     * An operation may be sent several times, and op->copies counts the copies that have not been
-     * rejected. If that count is already 0, this rejection is ignored.
+     * An operation can be sent several times. It counts as rejected only when all copies have been
+     * rejected. op->copies is the number of copies that have not been rejected yet.
      */
     if (op->copies > 0) {
         op->copies--;

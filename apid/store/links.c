@@ -40,10 +40,9 @@ static void on_store_opened(struct store *store, const struct ms_store_opened *o
 }
 
 /*
- * Handles storaged's STORE_OPENED message when the engine is RocksDB. A restarted storaged can have
- * a lower applied index than before, so reads must wait until it has caught up. To make them wait,
- * this function always tells the read barrier (barrier.h) that the store was replaced. Reads then
- * wait until opened->read_floor is applied.
+ * Handles storaged's STORE_OPENED message when the engine is RocksDB. Makes reads wait until
+ * opened->read_floor is applied, because a restarted storaged can have a lower applied index than
+ * before.
  */
 static void on_remote_store_opened(struct store *store, const struct ms_store_opened *opened)
 {
@@ -110,8 +109,8 @@ static void set_halt(struct store *store, enum ms_outage halt)
         call_fail_all(store);
     } else if (was_corrupt && halt != MS_OUTAGE_CORRUPT) {
         /*
-         * This member's data is no longer diverged. Resend the proposals, because their results
-         * were ignored while it was.
+         * This member's data was diverged and is now valid again. apid ignored the results of
+         * proposals while the data was diverged, so send the pending proposals again.
          */
         proposals_send_again(store);
     }

@@ -8,8 +8,8 @@ static bool is_leaderless(const struct store_health *health, uint64_t limit_ms,
     const struct ms_instant since = {.ns = health->raft.leaderless_since_ns};
 
     /*
-     * Count a long downtime of raftd as having no leader. The `leader` field cannot show this,
-     * because it keeps its last value while raftd is down.
+     * While raftd is down, the `leader` field keeps its last value. Therefore also report "no
+     * leader" if raftd has been down for longer than limit_ms.
      */
     return health->raftd_down_ms > limit_ms || (health->raft.leader == 0 && since.ns != 0 &&
                                                 ms_clock_elapsed_ms(since, now) > limit_ms);
@@ -31,9 +31,8 @@ static void update_lag(struct outage_detector *detector, const struct store_heal
         detector->is_lagging = false;
     } else if (is_reached) {
         /*
-         * The member has now applied the commit index that was current when the lag timer started.
-         * A lagging member counts as recovered only if it did so within the time limit, because
-         * even a slow member gets there eventually.
+         * The member has applied the log up to the target index. Even a slow member does that
+         * eventually, so clear is_lagging only if the member met the time limit.
          */
         detector->is_lagging = detector->is_lagging && is_late;
     } else if (health->raft.leader != 0 && detector->target_since.ns != 0) {

@@ -18,24 +18,21 @@ struct outage_detector {
     uint64_t request_timeout_ms;
 
     /*
-     * a committed Raft index that this member is expected to apply; the member is lagging if it
-     * takes too long to do so
+     * a committed Raft index; if this member takes too long to apply it, the member counts as
+     * lagging
      */
     raft_index target;
-    /*
-     * time at which the outage detector started waiting for the Raft index in `target` to be
-     * applied; 0 before the first check
-     */
+    /* start of the wait for `target` to be applied; 0 before the first check */
     struct ms_instant target_since;
     bool is_lagging;
 
-    /* for measuring staleness: the cluster's commit index at the time stale_target_at */
+    /*
+     * A sample of the cluster's commit index, and the time it was taken. Once this member has
+     * applied that index, current_at advances to that time.
+     */
     raft_index stale_target;
     struct ms_instant stale_target_at;
-    /*
-     * time as of which this member's data is current: it has applied every entry that it knew to be
-     * committed then
-     */
+    /* this member has applied all entries that it knew to be committed at this time */
     struct ms_instant current_at;
 };
 
@@ -44,18 +41,16 @@ struct outage_detector {
  * this function at short intervals, and only if health->has_raft is true. The function does not
  * detect a halt, in which storaged stops applying entries.
  *
- * A member counts as lagging while it takes too long to apply entries that it knows to be
- * committed. The time limit is OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout,
- * whichever is longer. Because the limit is at least the request timeout, linearizable reads on a
- * lagging member time out.
+ * A member is lagging if it does not apply committed entries within a time limit. The limit is
+ * OUTAGE_ELECTION_TIMEOUTS election timeouts or the request timeout, whichever is longer.
  */
 enum ms_outage outage_detect(struct outage_detector *detector, const struct store_health *health,
                              struct ms_instant now);
 
 /*
- * Returns how far this member's data is behind, in milliseconds. The result is the time since the
- * member observed the latest commit index that it has now applied. Only indexes observed while
- * there was a leader count. If there is none yet, returns the time since the first outage_detect().
+ * Returns how stale this member's data may be, in milliseconds. While there is a leader, the
+ * detector samples the cluster's commit index. The result is the age of the newest sample that this
+ * member has applied. Until a sample is applied, it is the time since the first outage_detect().
  */
 uint64_t outage_staleness_ms(const struct outage_detector *detector, struct ms_instant now);
 

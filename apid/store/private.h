@@ -36,10 +36,7 @@ struct worker_link {
     struct ms_instant down_since; /* time at which the link closed; valid only while it is closed */
     /* true once a message has arrived on this link, which proves that the worker has started */
     bool has_received;
-    /*
-     * time at which the worker went down; valid only until the new worker's first message sets
-     * has_received
-     */
+    /* time at which the worker went down; valid only while has_received is false */
     struct ms_instant silent_since;
 };
 
@@ -64,7 +61,7 @@ struct page_hold {
  */
 struct holds {
     struct page_hold pages[HOLDS_PAGE_SECONDS + 1];
-    struct ms_queue pending; /* holds of cursors, and of reads that may take several steps */
+    struct ms_queue pending; /* revisions needed by cursors and by multi-step reads */
     /* no read in `pages` or `pending` needs a revision older than this */
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
@@ -169,7 +166,9 @@ struct store_call_kind {
     bool (*outlasts_halt)(const struct store_call *call);
     /* Optional. Runs before `detach` if the caller cancels the call. */
     void (*cancel)(struct store_call *call);
-    /* Optional. Records the end of a call that has an origin. `result` is NULL if it is canceled.
+    /*
+     * Optional. Writes the audit record when an audited call ends. `result` is NULL if the call was
+     * canceled.
      */
     void (*audit)(const struct store_call *call, const struct store_result *result);
     /* If true, a call that fails or is canceled counts as a failed proposal in the metrics. */
@@ -402,14 +401,15 @@ void remote_start(struct store *store, struct store_read_request *req);
 void remote_send(struct store *store);
 
 /*
- * Returns true if the read might scan many keys and storaged can run it now. That is the case once
- * the read has been sent to storaged and its read index has been applied.
+ * Returns true if storaged may be running a large scan for this read: the read might scan many
+ * keys, it has been sent to storaged, and its read index has been applied.
  */
 bool remote_is_scanning(const struct store *store, const struct store_read_request *req);
 
 /*
- * Asks storaged to drop a canceled read that has no deadline. If the IPC ring buffer is full, the
- * read runs to its end instead, and its result is ignored.
+ * Asks storaged to stop a canceled scan. Only a read with has_no_scan_deadline needs this, because
+ * other reads end at their deadline. If the IPC ring is full, the request is not sent; the read
+ * then completes, and its result is ignored.
  */
 void remote_cancel(struct store *store, const struct store_read_request *req);
 
@@ -445,8 +445,8 @@ void remote_on_store_lost(struct store *store);
 /* ---- lease_times.c --------------------------------------------------------------------------- */
 
 /*
- * Sends raftd the queries for the remaining time of leases, until the IPC ring buffer is full. This
- * includes repeating queries that have no result yet.
+ * Sends queued lease TTL queries to raftd until the IPC ring buffer is full. A query that has had
+ * no response for REPEAT_MS is sent again.
  */
 void lease_times_send(struct store *store, struct ms_instant now);
 

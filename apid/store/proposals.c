@@ -110,9 +110,9 @@ void store_propose(struct store *store, struct store_proposal *proposal)
     struct store_call *call = &proposal->call;
 
     /*
-     * Reject proposals while storaged reports that this member has halted. Alarm commands are still
-     * accepted if the member halted because its data diverged. Such a member still applies entries,
-     * and the operator needs alarm commands to see the alarm.
+     * Reject proposals while storaged reports that this member cannot serve clients. The exception
+     * is an alarm command on a member whose data has diverged. Such a member still applies entries,
+     * and the operator must be able to list its alarms.
      */
     if (store->halt != MS_OUTAGE_NONE &&
         !(store->halt == MS_OUTAGE_CORRUPT && command->kind == MS_COMMAND_ALARM)) {
@@ -221,9 +221,8 @@ void proposals_send_again(struct store *store)
 }
 
 /*
- * Returns true if this node forwards its proposals to a leader. Only then can a proposal be lost
- * without this node noticing. If this node is the leader, it detects the loss of its own proposals.
- * If there is no leader, nothing is forwarded.
+ * Returns true if another node is the leader, so that this node forwards its proposals. Only a
+ * forwarded proposal can be lost without this node noticing.
  */
 static bool is_forwarding(const struct store *store)
 {
@@ -234,8 +233,8 @@ static bool is_forwarding(const struct store *store)
 }
 
 /*
- * Returns true if raftd reports that data is waiting for the link to the leader. A late proposal is
- * then probably still in transit, and a second copy would delay it further.
+ * Returns true if raftd has a backlog of data to send to the leader. A pending proposal is then
+ * probably delayed rather than lost, and resending it would only add to the backlog.
  */
 static bool is_link_saturated(const struct store *store)
 {

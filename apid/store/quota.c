@@ -54,8 +54,8 @@ static uint64_t cost(const struct store_proposal *proposal)
 }
 
 /*
- * Permits the use of any lease, because apid does not know which keys a lease has. The quota check
- * therefore considers only the permissions for the keys that are written.
+ * Lease permission callback that always grants access. A real check would need the keys that are
+ * attached to the lease, and apid does not know those keys.
  */
 static int permit_lease(void *ctx, uint64_t lease)
 {
@@ -105,8 +105,8 @@ struct ms_command quota_alarm_command(const struct store *store, const struct ms
     return (struct ms_command){
         .kind = MS_COMMAND_ALARM,
         /*
-         * Raise the alarm as the system user, unless the replaced command had no user. Cluster
-         * version 1 rejects any command that names a user.
+         * If the client's command names a user, raise the alarm as the system user. Otherwise name
+         * no user, because the cluster might be at version 1, which rejects commands that name one.
          */
         .user = replaced->user == MS_USER_ANONYMOUS ? MS_USER_ANONYMOUS : MS_USER_SYSTEM,
         .alarm_action = MS_ALARM_ACTIVATE,

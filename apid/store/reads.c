@@ -413,8 +413,8 @@ void reads_pump(struct store *store)
     view_release(&store->view);
     if (store->iteration_bytes > half) {
         /*
-         * Count at most half of this event loop iteration's byte limit as used, even if the queued
-         * reads used more. This leaves the other half for new reads.
+         * The queued reads have used more than half of this event loop iteration's byte limit.
+         * Charge them only half, so that new reads can still use the other half.
          */
         store->iteration_bytes = half;
     }

@@ -28,8 +28,9 @@ static struct store_read_request *find(struct store *store, uint64_t request)
 static int send_get(struct ms_link *link, const struct store_read_request *req)
 {
     /*
-     * Some requests only need to wait until storaged has applied a log index. The cheapest way to
-     * do that is to look up a dummy key and ignore the result.
+     * Some requests only need to wait until storaged has applied a log index. storaged responds to
+     * a lookup only after applying the lookup's index, so these requests look up a dummy key and
+     * ignore the result.
      */
     static const struct ms_op any_key = {.range = {.key = (const uint8_t *)"", .key_bytes = 1}};
     const struct ms_op *op = req->is_barrier_only ? &any_key : req->op;
@@ -176,8 +177,8 @@ void remote_detach(struct store *store, struct store_read_request *req)
     struct store_trace *trace = req->call.trace;
 
     /*
-     * storaged has not reported how the read spent its time. If the read has stopped waiting for
-     * log entries, count the time as execution.
+     * The read ends without timings from storaged. If the read is already scanning keys, attribute
+     * its time in storaged to the execution stage instead of the apply_wait stage.
      */
     if (trace != NULL && trace->stage == STORE_STAGE_APPLY_WAIT && remote_is_scanning(store, req)) {
         trace->stage = STORE_STAGE_EXECUTION;

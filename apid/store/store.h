@@ -189,8 +189,8 @@ struct store_read_request {
     struct store_call call;
     const struct ms_op *op; /* a read-only operation (ms_op_is_read) that passed ms_op_check() */
     /*
-     * A lease query. The result has a limited size, and result.leases tells the caller where the
-     * next query should continue.
+     * A lease query. If the response does not fit in one result, result.leases says where the next
+     * query should continue.
      */
     const struct ms_lease_read *leases;
     const struct store_history *history; /* a request for a page of events */
@@ -213,7 +213,7 @@ struct store_read_request {
     /* if true, the result of a single-key lookup includes the store revision */
     bool wants_revision;
     /* The remaining fields are private to the store. */
-    /* true if this read asks storaged for no data, and only waits for log entries to be applied */
+    /* true if this read fetches no data from storaged, and only waits for entries to be applied */
     bool is_barrier_only;
     struct barrier_read gate;
     struct inflight_op inflight;
@@ -291,7 +291,9 @@ bool store_authorize_range(struct store *store, uint32_t user, const struct ms_k
 void store_audit_request(const struct audit_origin *origin, const struct ms_op *op,
                          const struct store_result *result);
 
-/* Like store_audit_request(), but does nothing if `origin` is NULL or the result is no denial. */
+/*
+ * Like store_audit_request(), but records only denied requests. Does nothing if `origin` is NULL.
+ */
 void store_audit_denial(const struct audit_origin *origin, const struct ms_op *op,
                         const struct store_result *result);
 
@@ -454,8 +456,8 @@ struct store_health {
     uint64_t raftd_down_ms;    /* time since the link to raftd closed; 0 while it is open */
     uint64_t storaged_down_ms; /* time since the link to storaged closed; 0 while it is open */
     /*
-     * time since the link to storaged closed; unlike storaged_down_ms, it returns to 0 only when
-     * the restarted storaged has sent its first message
+     * like storaged_down_ms, but keeps counting after the link reopens, until the restarted
+     * storaged sends its first message
      */
     uint64_t storaged_silent_ms;
 };
@@ -467,8 +469,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
 void store_get_node_status(struct store *store, struct ms_instant now, struct ms_node_status *out);
 
 /*
- * Returns true if this member has caught up with the cluster at any time since apid started. The
- * result is always true once /readyz has succeeded.
+ * Returns true if this member has caught up with the cluster at any time since apid started. A
+ * successful /readyz counts as having caught up.
  */
 bool store_has_caught_up(struct store *store);
 

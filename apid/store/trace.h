@@ -37,12 +37,12 @@ struct store_trace {
     struct ms_instant since; /* start of the current stage */
     enum store_stage stage;
     bool has_timed_out;
-    uint64_t ns[STORE_STAGE_COUNT]; /* time in each stage before `since` */
+    uint64_t ns[STORE_STAGE_COUNT]; /* time per stage, excluding the running stage */
 };
 
 /*
- * Ends the current stage at the time `at`, and enters `stage`. A time before the start of the
- * current stage counts as that start. `trace` may be NULL.
+ * Ends the current stage at the time `at`, and enters `stage`. If `at` is before the start of the
+ * current stage, that stage gets a duration of 0. `trace` may be NULL.
  */
 static inline void store_trace_enter(struct store_trace *trace, enum store_stage stage,
                                      struct ms_instant at)
@@ -58,8 +58,9 @@ static inline void store_trace_enter(struct store_trace *trace, enum store_stage
 }
 
 /*
- * Enters the first stage of a store call. For a request's first store call, the short time since
- * the request began is also counted toward `stage`. `trace` may be NULL.
+ * Starts timing a store call, whose first stage is `stage`. If this is the request's first store
+ * call, the stage is timed from the start of the request, which saves reading the clock. `trace`
+ * may be NULL.
  */
 static inline void store_trace_begin_call(struct store_trace *trace, enum store_stage stage)
 {

@@ -35,8 +35,8 @@ struct view {
     /* log index of the latest version of the users and roles that apid has received */
     raft_index auth_index;
     /*
-     * the last engine commit that was verified to contain no newer users or roles than apid has
-     * received, or 0
+     * the last engine commit whose users and roles were found to be no newer than auth_index, or 0;
+     * avoids repeating that check
      */
     uint64_t auth_checked_commit;
     struct ms_result_writer result; /* result buffer for reads other than single-key lookups */
@@ -62,7 +62,7 @@ void view_close(struct view *view);
 /*
  * Ends the transaction that single-key lookups leave open. Beginning a transaction costs as much as
  * a lookup, so lookups share one until storaged commits a change. An open transaction keeps
- * storaged from reusing pages, so call this function in every iteration.
+ * storaged from reusing pages, so call this function in every event loop iteration.
  */
 void view_release(struct view *view);
 

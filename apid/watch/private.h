@@ -36,13 +36,13 @@
 #define STREAM_BYTES_GUARANTEED ((size_t)8 << 10)
 
 /*
- * Size limit for the events of one revision that are dispatched directly to a watch. The watch
- * reads a larger revision from history instead. If a client accepts fragments, this is also the
- * approximate size of one fragment.
+ * If the events of one revision exceed this size, they are not dispatched directly to a watch. The
+ * watch reads them from history instead. If its client accepts fragments, the events are sent in
+ * fragments of about this size.
  */
 #define MESSAGE_BYTES_MAX ((size_t)1 << 20)
 
-/* Number of sent messages whose memory is kept for reuse. An event needs one message per watch. */
+/* Maximum number of sent messages whose memory is kept for reuse. */
 #define SPARE_MESSAGES_MAX 4096
 
 /* Number of unsynced watches that can read history concurrently. */
@@ -68,8 +68,8 @@ struct message {
     struct ms_queue_node node;        /* Node in hub->open, hub->ready or stream->deferred. */
     struct ms_queue_node stream_node; /* Links the message into stream->messages. */
     /*
-     * The watch that will receive the message. Valid only while the message is being built (in
-     * hub->open).
+     * The watch that will receive this message. Valid only while the message is in hub->open, the
+     * queue of messages that are still being built.
      */
     struct watch *watch;
     struct watch_stream *stream;
@@ -210,8 +210,8 @@ struct watch_hub {
     struct ms_queue unsynced;
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /*
-     * The lagging (unsynced) watches need no revision older than this one. UINT64_MAX if they need
-     * no revision at all.
+     * Lower bound on the revisions that the lagging (unsynced) watches still need, or UINT64_MAX if
+     * they need none.
      */
     uint64_t unsynced_hold;
     struct ms_instant hold_scan_at; /* Next time at which unsynced_hold is recomputed. */

@@ -230,8 +230,8 @@ bool streams_next_due(const struct watch_hub *hub, struct ms_instant *out)
 /* ---- permissions ---- */
 
 /*
- * Cancels the stream's watches that its user may no longer read, and calls on_denied for each. That
- * callback may close the stream. Closing sets hub->sending to NULL, which ends the loop.
+ * Cancels each watch whose keys the stream's user is no longer allowed to read, and calls on_denied
+ * for it. If that callback closes the stream, hub->sending becomes NULL and the loop ends.
  */
 static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
 {
@@ -284,8 +284,8 @@ void streams_authorize(struct watch_hub *hub)
 /* ---- ending streams ---- */
 
 /*
- * The on_end callbacks modify the queue of streams while this function iterates over it. This is
- * safe, because each callback removes only its own stream.
+ * Calls on_end for each stream that must end. A callback removes only its own stream from the
+ * queue, so the loop can safely continue with the next stream.
  */
 void streams_end(struct watch_hub *hub)
 {

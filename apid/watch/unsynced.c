@@ -1,10 +1,10 @@
 /*
  * Replays history, one page at a time, to the watches that are behind (unsynced watches).
  *
- * A fixed number of readers serve these watches in turn. A reader moves on to the next watch as
- * soon as it has queued a complete revision for sending. A watch is paused while its stream has too
- * much unsent data. A watch is synced again once it has caught up with the hub, which dispatches
- * new events.
+ * A fixed number of history readers is shared by all unsynced watches. A reader works on one watch
+ * until it has queued a complete revision for sending, and then takes the next watch. A watch is
+ * paused while its stream has too much unsent data. Once a watch has caught up, it is synced and
+ * gets new events directly from the hub.
  *
  * To limit memory, only one reader at a time is allowed to build a large message. All readers
  * together thus use little more than options.catch_up_bytes_max.
@@ -226,10 +226,9 @@ static void queue_fragment(struct reader *reader, uint64_t revision)
 }
 
 /*
- * Handles a page of history when more pages follow. A revision is complete once all its events have
- * been read. If any revision is complete, queues the complete revisions for sending, and leaves a
- * partly read revision to be read again later. If none is complete, reading continues with the next
- * page.
+ * Handles a page of history that is not the last. Queues for sending only the revisions whose
+ * events have all been read. A partly read revision after them is read again later. If no revision
+ * has been fully read yet, the reader continues with the next page.
  */
 static void on_more(struct reader *reader, const struct ms_events_page *page)
 {
@@ -274,9 +273,8 @@ static void on_page(void *ctx, const struct store_result *result)
         return;
     }
     /*
-     * If the watch needs an event's previous value and that value has been compacted, report a
-     * compaction to the watch. This can happen even if the event itself is readable. Compaction
-     * keeps the events at the compact revision, but not their previous values.
+     * Compaction keeps the events at the compact revision, but removes their previous values. If
+     * the watch needs one of those values, report that its revision has been compacted.
      */
     if (reader->bare_revision != 0 && reader->bare_revision <= page->compact_revision) {
         on_compacted(reader, page->compact_revision + 1);
@@ -303,9 +301,9 @@ static bool is_large(const struct reader *reader)
 }
 
 /*
- * Returns true if a history reader is allowed to read another page. That is always allowed while
- * the message that the reader is building is small. Once the message is large, the reader must wait
- * while another reader is building a large message, or while there is too much unsent output.
+ * Returns true if a history reader is allowed to read another page. A reader that is building a
+ * small message never waits. A reader that is building a large message waits if another reader is
+ * building one too, or if there is too much unsent output.
  *
  * Messages queued for the reader's own stream do not count as unsent output here. They might be
  * waiting for this reader's last fragment, so counting them could cause a deadlock.

@@ -10,14 +10,13 @@
 #include "common/auth/state.h"
 #include "common/kv/command.h"
 
-/* What a request requires. A zeroed request requires the root role, which permits everything. */
+/* The permission that a request requires. The default (0) is the root role. */
 enum ms_auth_need {
     MS_NEED_ROOT = 0,
     MS_NEED_ANY_USER,
     MS_NEED_OP, /* the permissions for `op`, including both branches of each transaction */
     /*
-     * the permissions that `command` requires; if the command contains an operation, `op` is that
-     * operation
+     * the permissions to run `command`; `op` must be set to the command's operation, if it has one
      */
     MS_NEED_COMMAND,
     MS_NEED_OWN_USER, /* being the user `name` */

@@ -29,7 +29,10 @@ void ms_auth_fini(struct ms_auth *auth)
 
 /* ---- lookups ---- */
 
-/* The number of fields, from the start of the sort key, by which two auth rows are compared. */
+/*
+ * Which fields to compare in two auth rows: the action, the action and the name, or the whole sort
+ * key.
+ */
 enum depth {
     BY_ACTION,
     BY_NAME,

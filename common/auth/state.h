@@ -96,8 +96,9 @@ void ms_auth_fini(struct ms_auth *auth);
 struct ms_auth_rows ms_auth_all(const struct ms_auth *auth, enum ms_auth_action action);
 
 /*
- * Returns the rows that belong to the user or role `name` and were created by an `action` change,
- * such as MS_AUTH_GRANT_ROLE. The rows are sorted by the change's argument.
+ * Like ms_auth_all(), but returns only the rows of the user or role `name`. For example,
+ * MS_AUTH_GRANT_ROLE selects the roles granted to a user. The rows are sorted by their argument,
+ * which in this example is the role.
  */
 struct ms_auth_rows ms_auth_named(const struct ms_auth *auth, enum ms_auth_action action,
                                   struct ms_auth_bytes name);
@@ -107,8 +108,8 @@ struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action
                                  struct ms_auth_bytes name);
 
 /*
- * Returns the row with this ID, provided that an `action` change (such as MS_AUTH_ADD_USER) created
- * the row. Returns NULL otherwise.
+ * Returns the row with this ID, or NULL if it is missing or of the wrong kind. `action` selects the
+ * kind of row, for example MS_AUTH_ADD_USER for a user.
  */
 struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_action action,
                                     uint32_t id);

@@ -52,7 +52,10 @@ static enum ms_result_code unless(bool condition, enum ms_result_code failure)
     return condition ? MS_RESULT_OK : failure;
 }
 
-/* `exists` is true if the state has the row that row_of() returns. */
+/*
+ * Returns MS_RESULT_OK if `change` can be applied, or the reason to reject it. `exists` is true if
+ * the row that the change refers to (see row_of()) is already in `auth`.
+ */
 static enum ms_result_code check(const struct ms_auth *auth, const struct ms_auth_change *change,
                                  bool exists)
 {
@@ -96,9 +99,9 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
 }
 
 /*
- * Returns true if the authentication state has space for the row that `change` adds. Logins and
- * password changes must work even when that state is full, so they are exempt from its size limit.
- * They can exceed the limit only by a bounded amount.
+ * Returns true if the authentication state has space for the row that `change` adds. New token keys
+ * and password changes are exempt from the size limit, so that users can log in and change
+ * passwords even when the state is full. The exempt rows take a bounded amount of space.
  */
 static bool has_space(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
@@ -163,8 +166,8 @@ static bool is_dependent(const struct ms_auth_change *change, const struct ms_au
 size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
     /*
-     * a change can affect three stored records: the auth state's header, a replaced row and a new
-     * row
+     * count the header, the replaced row and the new row; the loop adds the rows that depend on the
+     * changed row
      */
     size_t count = 3;
 

@@ -118,8 +118,9 @@ void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *
         memcpy(fresh->initial_cluster, current->initial_cluster, sizeof(fresh->initial_cluster));
     }
     /*
-     * If --id or --data-dir has changed, keep the old node_dir, which may be derived from them. The
-     * reload then reports only the option that the user changed.
+     * node_dir may be derived from --id and --data-dir. If either has changed, keep the old
+     * node_dir. Otherwise the reload would also report node_dir as changed, although the user did
+     * not set it.
      */
     if (current->id != fresh->id || strcmp(current->data_dir, fresh->data_dir) != 0) {
         memcpy(fresh->node_dir, current->node_dir, sizeof(fresh->node_dir));

@@ -1,8 +1,9 @@
 /*
  * The steps of ms_config_load() that handle the options for this node's id and cluster membership.
  *
- * A node gets its id in one of two ways. Normally, --id and --cluster specify it. If neither is
- * set, but --initial-cluster, --advertise-peer-urls or --node-dir is, the node finds its id itself.
+ * A node gets its id in one of two ways. Normally, --id and --cluster specify it. Without those two
+ * options, the node looks up its id by its peer URL or in its data directory. That lookup requires
+ * --initial-cluster, --advertise-peer-urls or --node-dir.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
 #define METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
@@ -10,7 +11,10 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
-/* Clears the defaults of --id and --cluster, so that later steps can tell if they were set. */
+/*
+ * Clears config->id and config->cluster, so that a value found there later must come from the user
+ * and not from the defaults.
+ */
 void ms_cluster_options_unset(struct ms_config *config);
 
 /*
@@ -26,7 +30,10 @@ int ms_cluster_options_complete(struct ms_config *config, struct ms_err *err);
  */
 int ms_cluster_options_check(const struct ms_config *config, struct ms_err *err);
 
-/* Copies the settings that came from the data directory into a reloaded configuration. */
+/*
+ * During a reload, copies from `current` to `fresh` the settings that were read from the data
+ * directory, such as the member id.
+ */
 void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *fresh);
 
 #endif

@@ -73,9 +73,9 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     }
     if (config->cgroup_limit_bytes != 0) {
         /*
-         * Budget twice file_bytes for the memory engine's files. In normal operation the files stay
-         * within file_bytes. The extra space is for installing a snapshot, or for keeping old pages
-         * that readers still use.
+         * file_bytes is the most that the memory engine's files use in normal operation. Their
+         * budget is twice as large, to leave space for installing a snapshot or for old pages that
+         * readers still use.
          */
         const uint64_t file_bytes = all / 3;
 

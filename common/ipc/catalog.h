@@ -416,13 +416,13 @@ struct ms_log_compacted {
  */
 struct ms_internal_proposal {
     /*
-     * 1 if raftd must propose the command even if this member is a follower, or if this member's
-     * key-value state has diverged. Set for the commands that compare the members' state hashes.
+     * 1 for the commands that compare state hashes. raftd proposes these on any member, even on a
+     * follower or on a member whose key-value state has diverged.
      */
     uint32_t from_any_member;
     /*
-     * 1 if this member should forward the command to the leader when it is a follower. The flag is
-     * ignored if this member's key-value state has diverged.
+     * 1 if a follower may forward the command to the leader. A follower whose key-value state has
+     * diverged ignores this flag.
      */
     uint32_t may_forward;
 };
@@ -491,8 +491,8 @@ struct ms_snap_data {
     uint64_t session;
     uint64_t offset;
     /*
-     * After MS_OK or MS_ERANGE, the snapshot stays open for reading. After MS_EIO, MS_ECORRUPT or
-     * MS_ENOENT (unknown session id), the snapshot is no longer open.
+     * Result of the read. MS_OK and MS_ERANGE leave the snapshot open. MS_EIO, MS_ECORRUPT and
+     * MS_ENOENT (unknown session id) mean that it is closed.
      */
     int32_t status;
     uint32_t pad;
@@ -543,7 +543,9 @@ struct ms_snap_write {
  *
  *   MS_ECORRUPT  verification failed, and the received data was discarded
  *   MS_EINVAL    a write left a gap, or exceeded the size or the window
- *   MS_ENOSPC, MS_EIO, MS_ENOMEM
+ *   MS_ENOSPC    the disk is full
+ *   MS_EIO       a file operation failed
+ *   MS_ENOMEM    memory ran out
  */
 struct ms_snap_progress {
     uint64_t transfer;

@@ -211,8 +211,8 @@ static bool build_zones(const struct ms_cluster_health *health, struct v3_arena 
 }
 
 /*
- * Writes a note for the operator about a member that may not lead yet or has no zone. Returns
- * false if the member needs no note.
+ * Writes a note for the operator if the member's elections are temporarily disabled, or if it is a
+ * voter without a zone in a cluster that uses zones. Returns false if neither applies.
  */
 static bool describe_placement(const struct ms_status_member *member, bool has_zones,
                                char dst[static MS_HEALTH_REASON_BYTES])
@@ -343,7 +343,7 @@ int ms_cluster_status_build(const struct ms_node_status *node, struct v3_arena *
         return MS_ENOMEM;
     }
     if (!health.is_current && node->raft.role != MS_RAFT_NONE) {
-        /* The cluster may have elected another leader since raftd last wrote the status page. */
+        /* raftd's status page is out of date, so the role and leader in it may be wrong. */
         out->node->state = V3_TEXT("unknown");
         out->node->leader = 0;
     }

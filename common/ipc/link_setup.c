@@ -67,9 +67,8 @@ int ms_link_create(const struct ms_link_info *info, uint64_t capacity_bytes,
                    struct ms_err *err)
 {
     /*
-     * For each descriptor of a link's left end, gives the matching descriptor of the right end. One
-     * end's incoming ring is the other end's outgoing ring, and the two wakeup eventfds are swapped
-     * in the same way.
+     * Maps an index in left_fds to the index of the same file in right_fds. For example, the
+     * incoming ring of one end of the link is the outgoing ring of the other end.
      */
     static const enum ms_link_fd opposite[MS_LINK_FD_COUNT] = {
         [MS_LINK_FD_IN] = MS_LINK_FD_OUT,

@@ -396,8 +396,10 @@ static void sum_rpc(const struct ms_metrics_page *page, size_t method, struct rp
 }
 
 /*
- * A method that has been called has a series for every status code, so that rate() sees the first
- * failure. A method that has never been called has only the code OK, to keep the output short.
+ * Renders the metrics of the etcd v3 methods. Once a method has been called, it gets a series for
+ * every status code, even if the count is 0. Prometheus's rate() needs that 0 to detect the first
+ * failure as an increase. Until then, the method gets only the series for OK, to keep the output
+ * short.
  */
 static void render_rpcs(struct text *text, const struct ms_metrics_page *page)
 {

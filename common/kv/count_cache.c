@@ -14,9 +14,8 @@
 #include "common/kv/incremental_scan.h"
 
 /*
- * A cached key count is brought up to date by reading the changes in the history. This is the
- * maximum number of bytes to read for one update. Each change counts as its size plus a fixed
- * overhead; see MS_KEY_COST_BYTES.
+ * Maximum number of history bytes that are read to bring one cached key count up to date. Each
+ * change counts as its key and value plus MS_KEY_COST_BYTES.
  */
 #define HISTORY_BYTES_MAX ((size_t)2 << 20)
 
@@ -34,9 +33,10 @@ static int compare_starts(const struct ms_range_count *a, const struct ms_range_
 }
 
 /*
- * Returns true if the cached count `entry` starts at or before the start of `range`. An entry that
- * starts at the range's start key plus a zero byte also qualifies, because a client may start a
- * page at the last key that it has already received.
+ * Returns true if the cached count `entry` starts at or before the start of `range`. The entry may
+ * also start at the very next possible key (the start key followed by a zero byte). This happens
+ * when a client starts a new page at the last key of the previous page, instead of just after that
+ * key.
  */
 static bool starts_before(const struct ms_range_count *entry, const struct ms_key_range *range)
 {
@@ -153,10 +153,10 @@ struct update {
     size_t cost_bytes;
     uint64_t compact_revision;
     /*
-     * The replay pauses at a put that might have imported a new key, and looks up whether the key
-     * existed before. The put itself does not show this, because an imported key keeps its old
-     * create revision (common/kv/import.h). The next three fields identify that put. key_bytes is 0
-     * if the replay is not paused.
+     * The next three fields identify the put at which the history replay is paused. key_bytes is 0
+     * if the replay is not paused. The replay pauses to look up whether an imported key is new. The
+     * key's create revision cannot show this, because an import keeps the original create revision
+     * (common/kv/import.h).
      */
     struct ms_history_pos position;
     size_t key_bytes;

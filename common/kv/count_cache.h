@@ -6,8 +6,8 @@
  *
  * A cache entry records how many keys a range held at one specific revision, so later writes never
  * make the entry invalid. A read at a later revision adjusts the cached count for the keys created
- * and deleted since then. A read that starts at another key adjusts it for the keys in between
- * (common/kv/key_counter.h).
+ * and deleted since then. A read with a different start key adjusts the count for the keys between
+ * the cached start key and its own (common/kv/key_counter.h).
  */
 #ifndef METASTORE_COMMON_KV_COUNT_CACHE_H
 #define METASTORE_COMMON_KV_COUNT_CACHE_H
@@ -42,17 +42,17 @@ struct ms_count_cache {
 void ms_count_cache_clear(struct ms_count_cache *cache);
 
 /*
- * Finds a cached count for exactly `revision` whose range has the same end as `range`. Returns the
- * count whose start key is closest to the start of `range`, preferring counts that start at or
- * before it. Returns NULL if there is none. The result is valid until the cache changes.
+ * Finds a cached count at exactly `revision` whose range has the same end as `range`. Returns the
+ * nearest such count that starts at or before `range`. Failing that, returns the nearest one that
+ * starts later, or NULL. The result is valid until the cache changes.
  */
 const struct ms_range_count *ms_count_cache_find_at(const struct ms_count_cache *cache,
                                                     const struct ms_key_range *range,
                                                     uint64_t revision);
 
 /*
- * Like ms_count_cache_find_at(), but also accepts a count from an earlier revision. The count's
- * start key must be at most the start key of `range` followed by a zero byte.
+ * Like ms_count_cache_find_at(), but also accepts a count from an earlier revision. The count must
+ * start no later than the next possible key after the start of `range`.
  */
 const struct ms_range_count *ms_count_cache_find_up_to(const struct ms_count_cache *cache,
                                                        const struct ms_key_range *range,

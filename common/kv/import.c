@@ -42,8 +42,8 @@ bool ms_import_grows_store(const uint8_t *data, size_t len_bytes)
     const enum ms_mirror_action action = ms_import_mirror_action(data, len_bytes);
 
     /*
-     * A write without keys or leases only updates the standby's position. It is allowed in a full
-     * store, so that the standby can still report its lag.
+     * A mirror write without keys or leases does not grow the store: it only records how far the
+     * standby has copied. A full standby must accept it to keep reporting its lag.
      */
     if (action == MS_MIRROR_WRITE && len_bytes >= MS_IMPORT_HEADER_BYTES) {
         return ms_le_get_u32(data + 8) != 0 || ms_le_get_u32(data + 12) != 0;

@@ -44,8 +44,8 @@
 #define MS_IMPORT_ITEMS_MAX 4096
 
 /*
- * Upper limit for a floor and a version. The state machine stores revisions in 56 bits, and both
- * writes and restores must be able to raise the revision further.
+ * Upper limit for a batch's `floor` revision and for a key's version. Revisions are stored in 56
+ * bits, so this limit leaves space for later writes and restores to raise the revision.
  */
 #define MS_IMPORT_NUMBER_MAX (UINT64_C(1) << 53)
 
@@ -78,9 +78,9 @@ enum ms_mirror_action {
     MS_MIRROR_NONE = 0, /* an ordinary import, which a standby rejects */
     MS_MIRROR_READ = 1, /* changes nothing */
     /*
-     * Attaches a mirror process to the standby, and starts a new epoch. `position` identifies the
-     * mirror and its source cluster. The action fails unless `epoch` is the current epoch. It also
-     * turns an empty cluster that has never been a standby into a standby.
+     * Attaches a mirror process to the standby, and starts a new epoch. If the cluster is empty and
+     * has never been a standby, it becomes one. `position` identifies the mirror and its source
+     * cluster. Fails unless `epoch` is the current epoch.
      */
     MS_MIRROR_ATTACH = 2,
     /* writes either leases, or keys together with the standby's new position */
@@ -108,8 +108,9 @@ struct ms_import_mirror {
     enum ms_mirror_action action;
     uint64_t epoch;
     /*
-     * Current Unix time on the member that proposes the command. For MS_MIRROR_WRITE, the field
-     * instead holds the new value of ms_standby.synced_ms, or 0 to keep the old value.
+     * A Unix time whose meaning depends on `action`. For MS_MIRROR_WRITE, it is the new value of
+     * ms_standby.synced_ms, or 0 to keep the old value. For other actions, it is the current time
+     * on the proposing member.
      */
     uint64_t time_ms;
     /* number of batches that MS_MIRROR_STAGE has stored before this batch, for the same write */
@@ -142,7 +143,7 @@ bool ms_import_grows_store(const uint8_t *data, size_t len_bytes);
 /* Encodes the header and the mirror section of a batch, and returns the address after them. */
 uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst);
 
-/* Encodes a key without its mod revision, and returns the address after it. */
+/* Encodes *kv, except its mod revision, at dst. Returns the end of the encoded bytes. */
 uint8_t *ms_import_put_key(const struct ms_kv *kv, uint8_t *dst);
 
 /* Encodes a lease, and returns the address after it. */

@@ -6,8 +6,8 @@
 #include "common/err.h"
 
 /*
- * If a scan skips values, it charges at most this many bytes for each value, because it reads only
- * the value's metadata.
+ * Maximum number of bytes that one value adds to the cost of a scan that skips values
+ * (without_values). Such a scan reads only the value's metadata.
  */
 #define SKIPPED_VALUE_BYTES_MAX 512
 
@@ -17,10 +17,9 @@ static bool budget_exhausted(const struct ms_incremental_scan *scan)
 }
 
 /*
- * Returns the revision to pass to the underlying ms_kv_reader. A nonzero `wanted` is returned
- * unchanged. If `wanted` is 0, returns the revision at which the scan reads. As an optimization,
- * returns 0 ("latest") instead while the scan's revision is still the latest, because lookups at
- * revision 0 are cheaper.
+ * Returns the revision to pass to the underlying ms_kv_reader. This is `wanted`, except that 0
+ * ("latest") is replaced with the scan's revision once the store has moved past that revision.
+ * Until then, 0 is kept because lookups at revision 0 are cheaper.
  */
 static uint64_t revision_for(const struct ms_incremental_scan *scan, uint64_t wanted)
 {

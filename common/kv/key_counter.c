@@ -8,28 +8,30 @@
 #include "common/kv/range.h"
 
 /*
- * The direct and the indirect count (see key_counter.h) take turns. These are the limits on the
- * number of keys that one turn visits. The number doubles after each round.
+ * The counter alternates between two counting methods (see key_counter.h). These constants bound
+ * how many keys one method visits before the other takes over. That allowance doubles each time
+ * both methods have run.
  */
 #define TURN_KEYS_MIN 128
 #define TURN_KEYS_MAX 65536
 
 /*
- * One way to count a range is to subtract the keys outside it from the store's total. That is
- * faster only for the rare range that holds nearly all keys. To limit wasted work, this method gets
- * turns that are shorter by this factor.
+ * When the indirect count visits the keys outside the range, its number of keys per turn is divided
+ * by this value. That method wins only if the range holds nearly all keys, which is rare, so it
+ * gets less time than the direct count.
  */
 #define OUTSIDE_DIVISOR 8
 
 /*
- * If a cached count starts within this many pages of a read, it is assumed to come from an earlier
- * page of the same paginated read. It is removed from the cache after use.
+ * A cached key count is removed after use if it probably belongs to an earlier page of the same
+ * paginated read. That is assumed if updating the count required scanning at most this many pages
+ * of keys.
  */
 #define NEARBY_PAGES 8
 
 /* State of a resumable count of the keys in one or two key ranges. */
 struct tally {
-    struct ms_scan scans[2]; /* the unfinished scans; the last one runs first */
+    struct ms_scan scans[2]; /* stack of unfinished scans; the top one is running */
     size_t scan_count;
     uint64_t keys;
     uint8_t last[MS_KEY_BYTES_MAX]; /* the key at which the previous turn ended */
@@ -41,8 +43,8 @@ struct ms_key_counter {
     uint64_t turn_keys;
     uint64_t turn_left;
     /*
-     * True if the range can be counted indirectly, from a number of keys that is already known. The
-     * result is then `known` plus or minus indirect.keys.
+     * True if `known` holds the number of keys in a nearby range or in the whole store. It is then
+     * enough to count the keys that make up the difference (indirect.keys).
      */
     bool has_known;
     bool subtracts;
@@ -59,7 +61,7 @@ static void add_scan(const struct ms_key_counter *counter, struct tally *tally, 
     scan.revision = counter->options.op->get.revision;
     scan.keys_only = true;
     scan.skipped_keys = &tally->keys;
-    /* Visiting a deleted key takes time too, so include such keys in the length of a turn. */
+    /* Deleted keys take time to scan too, so they count toward the work limit. */
     scan.include_deleted = true;
     tally->scans[tally->scan_count++] = scan;
 }
@@ -76,7 +78,11 @@ static void add_indirect(struct ms_key_counter *counter, const uint8_t *key, siz
     }
 }
 
-/* Prepares an indirect count from `cached`, unless it is NULL or too old for `revision`. */
+/*
+ * Sets up a count that reuses the earlier result `cached`. Only the keys between the start of the
+ * cached range and the start of the requested range must then be counted. Does nothing if `cached`
+ * is NULL or too old for `revision`.
+ */
 static int use_cached(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
                       const struct ms_range_count *cached, uint64_t revision)
 {
@@ -104,7 +110,7 @@ static int use_cached(struct ms_key_counter *counter, const struct ms_kv_reader 
     return MS_OK;
 }
 
-/* Prepares an indirect count from the number of keys in the store. */
+/* Prepares to count the range as `keys`, the store's total, minus the keys outside the range. */
 static void use_total(struct ms_key_counter *counter, uint64_t keys)
 {
     static const uint8_t zero; /* the smallest key, and also the end of an open range */
@@ -134,8 +140,8 @@ static int begin(struct ms_key_counter *counter, const struct ms_kv_reader *read
     }
     revision = op->get.revision != 0 ? op->get.revision : meta.revision;
     /*
-     * If a paginated read has no fixed revision, its previous page was probably read at an earlier
-     * revision. Accept a cached count from such a revision too.
+     * Also accept a count that was cached at an older revision. A paginated read without a fixed
+     * revision probably cached its count on the previous page, when the store's revision was lower.
      */
     if (op->get.revision == 0 && (op->flags & MS_OP_COUNT_ONLY) == 0) {
         rc = use_cached(counter, reader, ms_count_cache_find_up_to(cache, &op->range, revision),

@@ -3,9 +3,8 @@
  *
  * The count can often be derived from a number that is already known:
  *
- *   - An earlier page has cached a count that starts at another key (common/kv/count_cache.h). Only
- *     the keys between the two starts need to be counted. There are such keys if a client repeats a
- *     page, or sends some of its pages to other members.
+ *   - An earlier page has cached the count from a different start key (common/kv/count_cache.h).
+ *     Only the keys between that start key and the current one need to be counted.
  *   - The store knows its total number of keys. Only the keys outside the range need to be counted.
  *
  * It is not known in advance whether such an indirect count is faster than counting the range
@@ -22,7 +21,8 @@ struct ms_key_counter_options {
     const struct ms_op *op; /* the range read; must stay valid until the counter is destroyed */
     struct ms_count_cache *cache; /* borrowed */
     /*
-     * The part of the range that remains to be counted. Its bounds must stay valid as long as `op`.
+     * The part of the range that remains to be counted. Its start and end keys are borrowed until
+     * the counter is destroyed.
      */
     struct ms_scan rest;
     uint64_t counted; /* number of keys in the range that precede `rest` */
@@ -35,9 +35,9 @@ struct ms_key_counter *ms_key_counter_create(const struct ms_key_counter_options
 void ms_key_counter_destroy(struct ms_key_counter *counter);
 
 /*
- * Sets *keys to the number of keys in the whole range. If the read continues an earlier page,
- * removes that page's count from the cache. Any error comes from `reader`. After MS_EAGAIN, call
- * this function again to resume.
+ * Sets *keys to the number of keys in the whole range. If the read starts close to a cached count,
+ * it is taken to continue that paginated read, and the old cache entry is removed. Any error comes
+ * from `reader`. After MS_EAGAIN, call this function again to resume.
  */
 int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
                        uint64_t *keys);

@@ -4,8 +4,8 @@
  * An outline has the format of the result that it describes (common/kv/result.h), with the same
  * transaction branches, flags and counts. Only the key-value list of each range is different:
  *
- *   - If the range is not sorted in ascending key order, the list starts with the keys of the
- *     result, in their sort order. The value of each key is the length of its real value (4 bytes).
+ *   - A range in ascending key order lists no keys. A range in any other order lists its keys in
+ *     that order, with each value replaced by its length (4 bytes).
  *   - The last entry has an empty key. Its value is the number of keys in the result (8 bytes),
  *     followed by their size in etcd's protobuf encoding (8 bytes).
  *
@@ -21,7 +21,10 @@
 struct ms_outline {
     uint64_t keys;          /* number of keys that the read returns */
     uint64_t message_bytes; /* size of the `kvs` field of the RangeResponse, in protobuf */
-    /* after decoding, the keys in their sort order; empty for a read in ascending key order */
+    /*
+     * the result's keys in the requested sort order, as set by decoding; empty if the read is in
+     * ascending key order
+     */
     struct ms_kv_list order;
 };
 

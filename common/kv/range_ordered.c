@@ -16,7 +16,7 @@ static bool stop_at(struct ordered *ordered, const struct ms_kv *kv)
     return false;
 }
 
-/* Returns a scan without values, over the keys that follow the key passed to stop_at(). */
+/* Returns a keys-only scan of the part of `bounds` that comes after the key ordered->last. */
 static struct ms_scan rest_of(const struct ordered *ordered, const struct ms_scan *bounds)
 {
     struct ms_scan rest = *bounds;
@@ -90,9 +90,10 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
     query->matched++;
     if (limit_remaining(query) == 0) {
         /*
-         * The limit is reached. Without a count cache, as in the state machine, keep scanning to
-         * count the remaining keys. A separate scan for counting could exceed the state machine's
-         * limit on scans per operation; see MS_RANGE_SORT_BYTES.
+         * No more keys may be returned, but the remaining keys must still be counted. If there is
+         * no count cache, as in the state machine, count them in this scan. The state machine
+         * limits the scans per operation (see MS_RANGE_SORT_BYTES), so it cannot rely on a second
+         * scan.
          */
         return query->options.counts == NULL || stop_at(ordered, kv);
     }
@@ -107,7 +108,10 @@ static bool on_ordered_key(void *ctx, const struct ms_kv *kv)
     ordered->next[kv->key_bytes] = 0;
     ordered->next_bytes = kv->key_bytes + 1;
     ordered->keys_before_next = query->summary.count;
-    /* If the request has a filter, keep scanning to find out whether another key matches it. */
+    /*
+     * The limit is reached. With a filter, keep scanning, because the result must say whether any
+     * further key matches the filter.
+     */
     return ms_range_filter_is_set(filter) || stop_at(ordered, kv);
 }
 
@@ -155,7 +159,10 @@ static bool on_page_key(void *ctx, const struct ms_kv *kv)
            stop_at(ordered, kv);
 }
 
-/* Looks for one matching key after a full page. */
+/*
+ * Checks whether more results follow a full page. Stops the walk at the first key that matches the
+ * filter.
+ */
 static bool on_key_after_page(void *ctx, const struct ms_kv *kv)
 {
     struct query *query = ctx;

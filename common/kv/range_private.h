@@ -21,8 +21,8 @@ struct query {
 };
 
 /*
- * State of a range read in key order. The read first collects the keys to return. It then counts
- * the remaining keys without reading their values.
+ * State of a range read that returns keys in key order. The read has two phases: it collects the
+ * keys to return, and then counts the other keys in the range without reading their values.
  */
 struct ordered {
     struct query *query;
@@ -30,10 +30,7 @@ struct ordered {
     uint64_t keys_before_next;      /* number of keys in the range that precede `next` */
     /* length of `next`, where the next page starts; 0 until the request's limit is reached */
     size_t next_bytes;
-    /*
-     * length of `last`, which is the key at which collecting the keys to return stopped; 0 while
-     * keys are still being collected
-     */
+    /* length of `last`, the key at which the scan stopped collecting results; 0 until it stops */
     size_t last_bytes;
     uint8_t next[MS_RANGE_END_BYTES_MAX];
     uint8_t last[MS_KEY_BYTES_MAX];

@@ -5,9 +5,9 @@
 /*
  * A read is first tried in a single step, and is queued if it scans more than TRY_BYTES.
  *
- * While at least BUSY_QUEUE_LENGTH reads are queued, a new read discards the work of its first try,
- * so that the queue does not hold many partial results. The first try is then limited to
- * BUSY_TRY_BYTES, so that less work is wasted.
+ * The queue is busy if it holds at least BUSY_QUEUE_LENGTH reads. To save memory, a read that joins
+ * a busy queue discards its partial result. To waste less work, the first try then scans only
+ * BUSY_TRY_BYTES.
  */
 #define TRY_BYTES         ((size_t)128 << 10)
 #define BUSY_TRY_BYTES    ((size_t)8 << 10)

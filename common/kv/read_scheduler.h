@@ -45,8 +45,8 @@ struct ms_read_scheduler {
     size_t count;
     size_t held_bytes;
     /*
-     * true if it is the oldest read's turn; alternates, so that the oldest read runs at least every
-     * other step
+     * toggled at each step; if true, the step runs the oldest read, which therefore gets at least
+     * half of the steps
      */
     bool is_for_oldest;
     struct ms_queue by_age;
@@ -75,8 +75,8 @@ int ms_read_scheduler_try(struct ms_read_scheduler *scheduler, const struct ms_k
 
 /*
  * Queues the operation for which ms_read_scheduler_try() has just returned MS_EAGAIN. The read
- * continues where that call stopped, and takes the buffer of that call's writer. read and op must
- * stay valid until ms_read_scheduler_remove().
+ * continues where ms_read_scheduler_try() stopped, and takes over the buffer of the writer that was
+ * passed to that function. read and op must stay valid until ms_read_scheduler_remove().
  */
 void ms_read_scheduler_add(struct ms_read_scheduler *scheduler, struct ms_long_read *read,
                            const struct ms_op *op);

@@ -4,7 +4,10 @@
 
 #include "common/le.h"
 
-/* Encoded sizes of the fixed-length fields of a standby's position and of its state. */
+/*
+ * Encoded sizes: POSITION_BYTES is a standby's position without next_key, and STATE_BYTES is a
+ * standby's state without the position.
+ */
 #define POSITION_BYTES (MS_STANDBY_POSITION_BYTES_MAX - MS_STANDBY_NEXT_KEY_BYTES_MAX)
 #define STATE_BYTES    (MS_STANDBY_BYTES_MAX - MS_STANDBY_POSITION_BYTES_MAX)
 

@@ -38,9 +38,9 @@ static int drop_privileges(struct ms_err *err)
     unsigned long capability = 0;
 
     /*
-     * Drop every capability from the bounding set. The first call fails if the process may not
-     * change that set. This is harmless, because no_new_privs also keeps the process from gaining
-     * capabilities.
+     * Drop every capability from the bounding set. If the process may not change that set, prctl()
+     * fails and nothing is dropped. That is harmless, because no_new_privs (set below) also keeps
+     * the process from gaining capabilities.
      */
     while (prctl(PR_CAPBSET_DROP, capability, 0L, 0L, 0L) == 0) {
         capability++;
@@ -66,7 +66,7 @@ int ms_sandbox_check_dir(const char *path, struct ms_err *err)
     struct __user_cap_data_struct lowered[_LINUX_CAPABILITY_U32S_3];
     bool is_denied;
 
-    /* Check only held[0], which contains all capabilities that override file permissions. */
+    /* The capabilities that override file permissions are all in held[0], so ignore held[1]. */
     if (syscall(SYS_capget, &header, held) != 0 || held[0].effective == 0) {
         return MS_OK;
     }

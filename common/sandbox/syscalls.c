@@ -143,7 +143,7 @@ static const struct rule rules[] = {
     /*
      * raftd must not listen on a new port, because it could then pose as apid. bind() is therefore
      * allowed only with the length of a netlink address, which is too short for an IP address.
-     * listen() is skipped instead of rejected, because libuv calls it on the peer sockets, which
+     * listen() does nothing but reports success, because libuv calls it on the peer sockets, which
      * are already listening.
      */
     {RAFTD, 0, "bind", {IS(2, sizeof(struct sockaddr_nl))}},
@@ -211,9 +211,9 @@ static int add_rules(scmp_filter_ctx filter, enum ms_role role, bool has_unix_pe
     /* abort() and raise() send a signal to the calling process. */
     const struct rule signal_self = {.name = "tgkill", .conditions = {IS(0, (uint64_t)getpid())}};
     /*
-     * Allow Unix-domain sockets only if a peer uses them, because seccomp cannot restrict which
-     * socket paths raftd connects to. getaddrinfo() also tries such sockets, to reach nscd and
-     * systemd-resolved, but it falls back to DNS.
+     * seccomp cannot filter by socket path, so allowing Unix-domain sockets lets raftd connect to
+     * other local services too. Allow them only if a peer uses one. Name resolution works without
+     * them: getaddrinfo() falls back to DNS if it cannot reach nscd or systemd-resolved.
      */
     const struct rule unix_socket = {
         .error = has_unix_peers ? 0 : EACCES, .name = "socket", .conditions = {IS(0, AF_UNIX)}};
@@ -239,7 +239,9 @@ static int add_rules(scmp_filter_ctx filter, enum ms_role role, bool has_unix_pe
 
 /*
  * Compiles the filter into program->filter, which must have space for BPF_MAXINSNS instructions.
- * seccomp_load() is not used, because it creates no listener for the default action.
+ * The caller loads the filter itself, because it needs a seccomp listener (the descriptor that
+ * reports blocked calls). seccomp_load() creates no listener if only the filter's default action
+ * needs one.
  */
 static int compile(enum ms_role role, bool has_unix_peers, struct sock_fprog *program,
                    struct ms_err *err)
@@ -285,7 +287,10 @@ int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listen
     if (rc != MS_OK) {
         return rc;
     }
-    /* Without SPEC_ALLOW, older kernels slow the process down with a Spectre mitigation. */
+    /*
+     * By default, older kernels enable a slow Spectre mitigation for every process that uses
+     * seccomp. SPEC_ALLOW prevents that.
+     */
     *out_listener =
         (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                      SECCOMP_FILTER_FLAG_SPEC_ALLOW | SECCOMP_FILTER_FLAG_NEW_LISTENER, &program);

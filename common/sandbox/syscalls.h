@@ -27,17 +27,20 @@
  * Installs the filter of `role` in the calling thread, which must have set no_new_privs. Returns
  * MS_EIO on failure. raftd may connect to Unix-domain sockets only if has_unix_peers is true.
  *
- * The caller owns *out_listener. A blocked call waits until ms_syscalls_reject_next() is called on
- * the listener, or until the listener is closed. *out_listener is -1 if the kernel cannot provide a
- * listener, for example because the container runtime has one. Blocked calls then fail at once.
+ * *out_listener receives a seccomp notification descriptor, which the caller owns. A blocked system
+ * call waits until ms_syscalls_reject_next() rejects it or the descriptor is closed.
+ *
+ * *out_listener is -1 if the kernel cannot provide the descriptor, for example because the
+ * container runtime already uses seccomp notifications. Blocked calls then fail at once.
  */
 int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listener,
                          struct ms_err *err);
 
 /*
- * Makes the next blocked call on a listener fail, and sets *out_number to the number of the call,
- * which is at most MS_SYSCALL_OTHER. Never blocks. Returns MS_EAGAIN if no call is waiting,
- * MS_EPEER if the worker has exited, and MS_EIO if the listener cannot be read.
+ * Rejects the next system call that is waiting on the seccomp listener. Sets *out_number to its
+ * system call number, or to MS_SYSCALL_OTHER if the number is too large or for another
+ * architecture. Never blocks. Returns MS_EAGAIN if no call is waiting, MS_EPEER if the worker has
+ * exited, and MS_EIO if the listener cannot be read.
  */
 int ms_syscalls_reject_next(int listener, uint32_t *out_number, struct ms_err *err);
 

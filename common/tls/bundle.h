@@ -37,8 +37,8 @@ struct ms_tls_settings {
     /* Nonzero if a peer may present any certificate, as with --peer-auto-tls. */
     uint32_t allows_any_certificate;
     /*
-     * Length of the data directory's path, if the certificate and the key are in that directory.
-     * Otherwise 0.
+     * If the paths of the certificate and the key start with the data directory, the length of that
+     * prefix. Otherwise 0.
      */
     uint32_t data_dir_bytes;
 };

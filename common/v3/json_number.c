@@ -3,8 +3,8 @@
 #include <stddef.h>
 
 /*
- * The parsed exponent is capped at this value. Any nonzero number with a larger exponent is out of
- * range or fractional.
+ * The parser caps the magnitude of an exponent at this value. The cap does not change the outcome:
+ * with such an exponent, a nonzero number is either too large or not an integer.
  */
 #define EXPONENT_MAX 1000000
 

@@ -61,7 +61,10 @@ struct v3_type {
     uint16_t field_count;
     uint16_t struct_bytes;
     const char *one_of; /* Name of the message's oneof, or NULL if it has none. */
-    /* The protobuf encoder of this type; see proto_write.h. Other code uses it through v3_proto. */
+    /*
+     * Functions that compute the protobuf size of this message type and encode it (see
+     * proto_write.h). Call them only through v3_proto.
+     */
     size_t (*proto_bytes)(const void *message);
     uint8_t *(*proto_write)(uint8_t *end, const void *message);
 };

@@ -196,16 +196,16 @@ static void append_accepted(struct raft *raft, struct progress *progress, raft_i
 
     if (progress->is_probe_sent && index <= progress->match && !raft->options.etcd_rules_only) {
         /*
-         * The peer has acknowledged an empty probe, but not the entries of the earlier probe. The
-         * peer may be out of disk space. Stay in the probe state and resend those entries, instead
-         * of sending a full window of MsgApps.
+         * The peer responds, but has not accepted the entries that were sent to probe it, perhaps
+         * because it is out of disk space. Stay in the probe state and resend those entries,
+         * instead of sending a full window of MsgApps.
          */
         progress->is_probe_sent = false;
         return;
     }
     /*
-     * Continue only if the acknowledgment advances the match index, or confirms the match index of
-     * a peer that is being probed.
+     * Ignore an acknowledgment that does not advance the match index. The exception is a peer in
+     * the probe state: if it acknowledges exactly its match index, the probe has succeeded.
      */
     if (!progress_update(progress, index) &&
         !(progress->match == index && progress->state == RAFT_PROGRESS_PROBE)) {
@@ -250,8 +250,8 @@ static int append_response(struct raft *raft, struct progress *progress,
         append_rejected(raft, progress, message);
     } else if (message->index > 0 || progress->next == 1 || raft->options.etcd_rules_only) {
         /*
-         * The condition above skips responses with index 0, which acknowledge nothing. A peer sends
-         * such a response to a MsgApp from an earlier term.
+         * A response with index 0 normally does not get here, because it acknowledges nothing. It
+         * is a peer's reply to a MsgApp from an earlier term.
          */
         append_accepted(raft, progress, message->index);
     }

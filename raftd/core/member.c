@@ -17,8 +17,8 @@ static void free_unused_windows(struct raft *raft, const struct tracker *next)
         const struct progress *kept = tracker_get(next, old->id);
 
         /*
-         * A member that was removed and added again has a new inflight window, so free its old
-         * window.
+         * Free the old inflight window if the member was removed, or if it was removed and added
+         * again with a new window.
          */
         if (kept == NULL || kept->inflights.ring != old->inflights.ring) {
             inflights_fini(&raft->options.alloc, &old->inflights);
@@ -59,7 +59,8 @@ void core_member_switch(struct raft *raft, const struct tracker *next)
     }
     if (core_replicate_commit(raft)) {
         /*
-         * The new configuration has a different quorum, which allowed more entries to be committed.
+         * The commit index has advanced, because more entries have a quorum in the new
+         * configuration.
          */
         core_reads_release(raft);
         core_replicate_broadcast(raft);

@@ -102,9 +102,7 @@ static void enter(struct progress *progress, enum raft_progress_state state)
 
 void progress_become_probe(struct progress *progress)
 {
-    /*
-     * After a snapshot has been delivered, the member needs the entries that follow the snapshot.
-     */
+    /* If the member was just sent a snapshot, start probing after the snapshot's index. */
     raft_index known = progress->state == RAFT_PROGRESS_SNAPSHOT ? progress->pending_snapshot : 0;
 
     enter(progress, RAFT_PROGRESS_PROBE);

@@ -107,8 +107,9 @@ void progress_reset(struct progress *progress, raft_index match, raft_index next
  */
 void progress_sent(struct progress *progress, size_t count, uint64_t bytes);
 /*
- * Returns true if sending `commit` could advance the member's commit index. This requires that both
- * `commit` and the index of the last entry sent are above progress->sent_commit.
+ * Returns true if sending `commit` could advance the member's commit index. A member can commit
+ * only entries that it has received. So `commit` must be above the last commit index sent
+ * (progress->sent_commit), and entries above that index must have been sent too.
  */
 bool progress_can_bump_commit(const struct progress *progress, raft_index commit);
 /* Records that the member acknowledged `index`. Returns false if the acknowledgment is stale. */

@@ -120,8 +120,8 @@ struct raft_entry {
     struct raft_buffer *owner;
     enum raft_entry_type type;
     /*
-     * True if this is an empty entry that took the place of a rejected configuration change. The
-     * flag is not stored. It affects only the entry's encoded size.
+     * True if the leader rejected a configuration change and appended this empty entry instead. The
+     * flag is not written to the log, and only raft_entry_encoded_bytes() uses it.
      */
     bool is_placeholder;
 };
@@ -470,9 +470,9 @@ struct raft_options {
     bool disable_proposal_forwarding;
     /*
      * If true, a restarted leader can be reelected immediately. Normally a follower ignores all
-     * vote requests while its leader's lease is valid. With this option, it makes an exception for
-     * requests from that same leader. The option requires a leader to give up its lease before it
-     * campaigns.
+     * vote requests while its leader's lease is valid. With this option, followers make an
+     * exception for vote requests from that leader. For this to be safe, a leader must give up its
+     * lease before it campaigns.
      */
     bool leader_may_recampaign;
     /*
@@ -538,10 +538,9 @@ int raft_campaign(struct raft *raft);
 /*
  * Allows or forbids campaigning. Campaigning is allowed by default.
  *
- * Forbid campaigning while a new node is replaying the log, if that node reuses the id of a former
- * member. The old configurations in the log list that id, so the new node would mistake itself for
- * the former member. If that member was the only voter, the new node could elect itself. Allow
- * campaigning again once the configuration no longer refers to the former member.
+ * A new node that reuses a former member's id must not campaign until it has replayed that member's
+ * removal. Until then, it finds its own id in old configurations. If one of them lists that id as
+ * the only voter, the node could elect itself.
  */
 void raft_set_candidacy(struct raft *raft, bool allowed);
 
@@ -595,8 +594,8 @@ const char *raft_conf_change_reason(const struct raft *raft);
 int raft_read_index(struct raft *raft, struct raft_read_id id);
 
 /*
- * The range from which a voter's election timeout is chosen. The shortest timeout is election_ticks
- * + delay_ticks, and the range is spread_ticks wide. By default, the delay is 0 and the width is
+ * The range of a voter's election timeout. The timeout is election_ticks + delay_ticks, plus a
+ * random part of up to spread_ticks. By default, delay_ticks is 0 and spread_ticks equals
  * election_ticks.
  */
 struct raft_campaign_window {

@@ -123,7 +123,10 @@ void raftlog_accept_applying(struct raftlog *log, const struct raft_slice *slice
  */
 void raftlog_applied_to(struct raftlog *log, raft_index index, uint64_t bytes);
 
-/* Returns the total encoded size of the entries. max_applying_bytes limits this size. */
+/*
+ * Returns the total encoded size of the entries, which is what they count toward
+ * max_applying_bytes.
+ */
 uint64_t core_entries_encoded_bytes(const struct raft_entry *entries, size_t count);
 
 #endif

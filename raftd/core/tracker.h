@@ -66,8 +66,9 @@ raft_index tracker_committed(const struct tracker *tracker);
  */
 uint64_t tracker_reads_confirmed(const struct tracker *tracker);
 /*
- * Like tracker_reads_confirmed(), but assumes that the two members in `ids` have acknowledged every
- * heartbeat round. Returns UINT64_MAX if those two members are a quorum by themselves.
+ * Like tracker_reads_confirmed(), but counts the two members in `ids` toward the quorum without any
+ * heartbeat response. The caller passes the leader and the follower that requested a read. Returns
+ * UINT64_MAX if these two alone are a quorum.
  */
 uint64_t tracker_reads_confirmed_with(const struct tracker *tracker, const node_id ids[static 2]);
 

@@ -30,9 +30,8 @@ static const struct raft_entry *entries_of(const struct unstable *unstable)
 /* ---- growing ---- */
 
 /*
- * Resets an empty array of unstable entries, so that new entries are stored from its beginning.
- * Does nothing if the array still holds entries, or if other code still has a reference to it
- * (through a struct raft_slice).
+ * If no unstable entries are left, rewinds their array so that the next entry is stored at its
+ * start. Does nothing while a struct raft_slice still refers to the array.
  */
 static void reuse_empty_block(struct unstable *unstable)
 {

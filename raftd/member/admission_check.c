@@ -161,8 +161,8 @@ enum peers_rejection admission_check_hello(struct admission *admission,
     }
     if (peer_hello->to != admission->self) {
         /*
-         * The peer dialed another member id, perhaps that of a member that this node has replaced.
-         * If the peer has been removed, report the removal rather than the wrong id.
+         * Reject the peer, because it expected a different member at this address. If the peer has
+         * also been removed from the cluster, give its removal as the reason.
          */
         if (member == NULL && peer_hello->cluster_id != 0 &&
             peer_hello->cluster_id == admission_own_cluster(admission) &&

@@ -157,8 +157,9 @@ static bool replace(const struct step *step, const struct ms_conf_member *old)
         return false;
     }
     /*
-     * Do not propose the removal without a quorum. The entry would stay uncommitted, and would
-     * later remove the member even if it came back with its old data directory.
+     * Propose the removal only while the leader has a quorum. Without one, the entry would wait in
+     * the log. If the member then came back with its old data directory, the entry would commit and
+     * remove a working member.
      */
     if (member_leader_absent_ms(step->leader, old) < step->leader->options->election_timeout_ms ||
         !has_quorum(step)) {
@@ -182,9 +183,9 @@ static bool join(const struct step *step)
         return false;
     }
     /*
-     * Replace a voter even if its data directory id matches the sender's. A node sends this request
-     * only if it has never run its workers, so the sender must have an outdated copy of that
-     * voter's directory.
+     * Replace a voter even if the sender has the same data directory id. A node sends this request
+     * only if it has never run its workers, but a voter has run its workers. The sender's directory
+     * must therefore be an outdated copy of the voter's.
      */
     if (member != NULL &&
         (is_voter(member) || (member->data_id != 0 && member->data_id != request->data_id))) {
@@ -268,8 +269,8 @@ static struct comparison compare(const struct step *step)
 }
 
 /*
- * Removes a voter that the resize request does not list, but only if the listed nodes have a quorum
- * by themselves.
+ * Removes one voter that is not in the resize request's member list. Does nothing unless a majority
+ * of the listed members is reachable and none of them is still a learner.
  */
 static void shrink(const struct step *step, const struct comparison *found)
 {

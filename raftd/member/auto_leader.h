@@ -22,8 +22,8 @@
 #include "raftd/peer/auto_codec.h"
 
 /*
- * Implements member_service_handle_auto(). Sets either out->is_done or out->text. The caller must
- * have refreshed `leader`.
+ * Implements member_service_handle_auto(). Sets out->is_done if the request is fulfilled, and
+ * out->text otherwise. Call member_leader_refresh() first.
  */
 bool auto_leader_step(struct member_leader *leader, const struct auto_request *request,
                       struct auto_response *out);

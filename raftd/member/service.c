@@ -18,9 +18,9 @@
 #include "raftd/member/rules.h"
 
 /*
- * The election timeout divided by this number gives the interval of two periodic actions.
- * Temporarily rejected requests are retried, and the leader checks whether the membership lacks any
- * data directory ids or client URLs.
+ * How many times per election timeout the service does its periodic work. It retries temporarily
+ * rejected requests and, on the leader, checks the membership for missing data directory ids and
+ * client URLs.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
@@ -350,9 +350,9 @@ static void advance(struct member_service *service, struct request *request, str
     }
     if (request->sent_term != 0 && service->applied_term > request->sent_term) {
         /*
-         * The requested change was lost, so it is safe to send the request again. This node has
-         * applied an entry of a later term without seeing the change. If the change were in the
-         * log, it would have come before that entry.
+         * Send the request again, because the change was lost. Log entries are ordered by term, and
+         * this node has applied an entry of a later term than the request's. If the change had been
+         * committed, the node would have applied it by now.
          */
         request->sent_term = 0;
         request->retry_at = now;
@@ -478,10 +478,10 @@ void member_service_changed(struct member_service *service, raft_index index,
 void member_service_applied(struct member_service *service, raft_index index, raft_term term)
 {
     /*
-     * Record any missing data directory ids right away if the core can now accept a membership
-     * change. That is the case when a term has just begun or the previous change was just applied.
-     * The ids are urgent: until a member's id is recorded, the cluster cannot detect that the
-     * member's data directory was replaced.
+     * If a term has just begun or the previous membership change was just applied, the core can
+     * accept a new change. Use it right away to record any member's data directory id that the
+     * membership lacks. Without that id, the cluster cannot detect that the member's data directory
+     * was replaced.
      */
     if (term != service->applied_term || service->applied < service->changed) {
         service->register_at = (struct ms_instant){0};

@@ -45,7 +45,10 @@ enum auto_state {
     AUTO_EMPTY = 2, /* The responder has no data, and does not know of any existing cluster. */
     /* A cluster exists or existed, but the responder is not a running member of it. */
     AUTO_OUTSIDE = 3,
-    /* In the remaining states, the responder is a member, and sends its membership. */
+    /*
+     * In the following three states, the responder is a member, and the response includes the
+     * cluster's membership.
+     */
     AUTO_LEADERLESS = 4,
     AUTO_FOLLOWER = 5,
     AUTO_LEADER = 6,
@@ -56,8 +59,8 @@ struct auto_request {
     uint64_t data_id;               /* When joining: the id of the sender's data directory. */
     char target[MS_PEER_URL_BYTES]; /* The peer URL of the node that the sender dialed. */
     /*
-     * When joining, the sender's peer URLs. For AUTO_RESIZE, the peer URLs of each wanted member,
-     * with a space between members. Otherwise empty.
+     * In a request to join: the sender's peer URLs. In AUTO_RESIZE: the peer URLs of all members
+     * that the cluster should have, with a space between members. In other requests: empty.
      */
     char urls[MS_CONFIG_CLUSTER_BYTES];
 };

@@ -3,10 +3,10 @@
  * (flow.h) on that connection and on snapshot connections.
  *
  * A message normally goes straight into the connection's send queue. It waits in the `deferred`
- * queue instead if the peer is in another zone or the handshake is still in progress. The
- * `deferred` queue is split into parts as fast as the socket accepts data, which spreads the work
- * of compression over time. The receiver joins the parts, and parses the result as a sequence of
- * MESSAGE frames.
+ * queue instead if the peer is in another zone or the handshake is still in progress. Whenever the
+ * send queue runs low, one part of the deferred data is moved to it, and compressed if needed. This
+ * spreads the work of compression over time. The receiver joins the parts, and parses the result as
+ * a sequence of MESSAGE frames.
  */
 #include <sys/param.h>
 
@@ -14,8 +14,7 @@
 #include "raftd/peer/private.h"
 
 /*
- * The next part of the `deferred` queue is prepared when the send queue holds fewer than this many
- * bytes.
+ * When the send queue holds fewer than this many bytes, it is refilled from the `deferred` queue.
  */
 #define REFILL_BYTES (64u * 1024u)
 
@@ -91,8 +90,8 @@ uint64_t peers_in_flight_limit(const struct peers *peers, node_id peer)
         }
     }
     /*
-     * Allow two flow control windows: one for the entries in the network, and one for the entries
-     * that are waiting for the peer's fsync.
+     * The limit is twice the flow control window, so that one window of entries can be in transit
+     * while the previous one waits for the peer's fsync.
      */
     return MIN(2 * window_bytes, IN_FLIGHT_BYTES_MAX);
 }
@@ -137,8 +136,9 @@ static void poll_incoming(struct peer_connection *connection, struct peers_trans
 
     connection->polled_offset = connection->stream.bytes_received;
     /*
-     * On the message connection, count the bytes only if a frame is partly received. An older
-     * release sends its log entries on that connection.
+     * Decide whether the peer is sending bulk data, such as log entries. The message connection
+     * normally carries only small messages, but older releases also send entries on it. Treat its
+     * traffic as bulk data only while a frame is partly received.
      */
     if (new_bytes >= TRANSFER_BYTES_MIN &&
         (connection->channel != PEER_CHANNEL_MESSAGES || is_incomplete)) {
@@ -165,8 +165,9 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
         }
     }
     /*
-     * Do not count a peer's data as a sign of life unless the peer also has a message connection to
-     * this node. Without that connection, a leader could not report that it has stepped down.
+     * Incoming data counts as a sign of life only if the peer also has a message connection to this
+     * node. Otherwise the data could come from a former leader that has no way to tell this node
+     * that it has stepped down.
      */
     transit.is_receiving &= hears_messages;
     return transit;

@@ -6,9 +6,9 @@
  * entries follows during the delay, it carries the commit index and replaces the update. That saves
  * one message, one response and two wakeups per follower.
  *
- * An update waits until another message is sent to that follower, or for at most delay_ms. Only a
- * follower whose own client proposed the entry needs the update promptly. Losing an update is
- * harmless, because heartbeats repeat the commit index.
+ * An update waits until another message is sent to that follower, or for at most delay_ms. The
+ * delay matters only to the follower whose client is waiting for the committed entry. Losing an
+ * update is harmless, because heartbeats repeat the commit index.
  *
  * This module reads no clock and performs no I/O. Use it only from the node's thread.
  */
@@ -27,8 +27,8 @@
 struct commit_slot {
     node_id peer; /* The follower's id, or 0 if the slot is unused. */
     /*
-     * Commit index updates to this follower are not delayed until one with at least this index has
-     * been sent. 0 if no update is urgent.
+     * While this is nonzero, commit index updates go to the follower without delay. It is reset to
+     * 0 once a commit index of at least this value has been sent.
      */
     raft_index urgent_index;
     /* The delayed commit index update. message.to is RAFT_NONE if there is none. */
@@ -56,8 +56,8 @@ void commit_coalescer_init(struct commit_coalescer *coalescer, const struct raft
 void commit_coalescer_fini(struct commit_coalescer *coalescer);
 
 /*
- * Stops delaying commit index updates to a peer until that peer has been sent a commit index of at
- * least `index`.
+ * Makes commit index updates go to the peer without delay. The usual delay resumes once the peer
+ * has been sent a commit index of at least `index`.
  */
 void commit_coalescer_expedite(struct commit_coalescer *coalescer, node_id peer, raft_index index);
 

@@ -43,7 +43,10 @@ static size_t try_compress(struct peer_compressor *compressor,
     if (compressor->compression == NULL) {
         return 0;
     }
-    /* The short output buffer makes the call fail unless the part shrinks by at least an eighth. */
+    /*
+     * Compression must save at least an eighth of the size. The output size is limited to 7/8 of
+     * the input, so the call fails if it saves less.
+     */
     result = ZSTD_compressCCtx(compressor->compression, compressor->compressed,
                                len_bytes - len_bytes / 8, part, len_bytes, LEVEL);
     if (ZSTD_isError(result) != 0) {

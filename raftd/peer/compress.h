@@ -25,7 +25,7 @@ struct peer_compressor {
 /* The recent results on one connection. A zeroed struct is ready for use. */
 struct peer_compress_history {
     unsigned failures;   /* Consecutive parts that were incompressible, up to a limit. */
-    unsigned skip_count; /* Parts to send before compression is tried again. */
+    unsigned skip_count; /* Number of upcoming parts to send uncompressed. */
     /* Sizes of the recent parts, before and after compression. Older parts count less. */
     uint64_t input_bytes, output_bytes;
 };

@@ -37,7 +37,7 @@ void peer_address_text(const struct sockaddr *address, char text[PEER_ADDRESS_TE
 struct peer_dial {
     uv_getaddrinfo_t lookup;
     uv_connect_t connect;
-    uv_write_t ready; /* Replaces `connect` for a Unix-domain socket. */
+    uv_write_t ready; /* Empty write that signals a connected Unix-domain socket. */
     uv_tcp_t *tcp;    /* The socket to connect. Borrowed; must be initialized and unconnected. */
     bool loopback_only;
     unsigned attempt; /* Attempt number, used to rotate through the addresses of a host name. */

@@ -5,24 +5,27 @@
 #include "common/err.h"
 
 /*
- * The queuing delay that the window allows is half the base round-trip time, within these limits.
- * The lower limit keeps scheduling delays on a fast network from shrinking the window.
+ * Limits on the queuing delay that flow control tolerates. Between them, it tolerates half the
+ * round-trip time of the idle link. Without the lower limit, ordinary scheduling delays would
+ * shrink the send window on a fast network.
  */
 #define QUEUE_US_MIN UINT64_C(50000)
 #define QUEUE_US_MAX UINT64_C(150000)
 
 /*
- * Upper limit when the base round-trip time (that of the idle link) is raised. The base is raised
- * if delays persist even at the minimum window, because the route may have changed. The delays can
- * also come from another connection's queued data. Without this limit, two connections could keep
- * raising each other's base.
+ * The base round-trip time, which estimates the latency of the idle link, is never raised above
+ * this value.
+ *
+ * A connection raises its base if delays persist even at the minimum window, on the assumption that
+ * the route has changed. But the real cause may be data queued by another connection. Without a
+ * limit, two connections could keep driving up each other's base.
  */
 #define RAISED_BASE_US_MAX UINT64_C(500000)
 
 /*
- * A single late receipt can come from a busy process or a lost packet. The window shrinks only
- * after LATE_COUNT late receipts in a row over at least LATE_US_MIN, or after receipts have been
- * late for LATE_US_MAX.
+ * The window shrinks once all receipts have been late for LATE_US_MIN. If fewer than LATE_COUNT
+ * receipts arrived in that period, it is extended up to LATE_US_MAX. A single late receipt is not
+ * enough, because a busy process or a lost packet can cause it.
  */
 #define LATE_COUNT  3u
 #define LATE_US_MIN UINT64_C(500000)
@@ -54,8 +57,9 @@ void peer_flow_sent(struct peer_flow *flow, uint64_t offset, uint64_t now_us)
         flow->burst_end_us = now_us + flow->base_us / 8;
     }
     /*
-     * Time the last write of a burst, because only the later writes see the queuing delay that the
-     * burst causes. Time only a write that makes the receiver send a receipt at once.
+     * Choose the write whose round-trip time is measured. It must be a write that the receiver
+     * acknowledges at once. Within a burst, use the last such write, because it sees the queuing
+     * delay that the earlier writes cause.
      */
     if (now_us <= flow->burst_end_us && peer_flow_is_receipt_due(flow->sent_offset, offset)) {
         flow->timed_offset = offset - offset % PEER_FLOW_RECEIPT_BYTES;
@@ -78,8 +82,8 @@ static void set_window(struct peer_flow *flow, uint64_t window_bytes)
 }
 
 /*
- * Grows the window after a receipt that arrived on time. The window grows to at most twice the
- * bytes that were actually in flight.
+ * Grows the flow control window after the peer has acknowledged data on time. The window grows to
+ * at most twice the number of bytes that were in flight.
  */
 static void handle_timely(struct peer_flow *flow, uint64_t round_trip_us, uint64_t target_us)
 {

@@ -32,14 +32,18 @@ struct peer_flow {
     uint64_t window_bytes;
     uint64_t sent_offset;
     uint64_t received_offset;
-    /* The offset whose round trip is being measured, or 0 if there is none. */
+    /*
+     * The round-trip time is measured from sending this stream offset until the peer reports it as
+     * received. 0 if no measurement is running.
+     */
     uint64_t timed_offset;
     uint64_t timed_at_us;
-    /* End of the current burst of writes. Until this time, each write can replace timed_offset. */
+    /* End of the current burst of writes. Only the last write of a burst is timed. */
     uint64_t burst_end_us;
-    uint64_t timed_in_flight_bytes; /* Unreported bytes when timed_offset was sent. */
-    uint64_t peak_bytes;            /* Most unreported bytes since the last measurement. */
-    uint64_t base_us;               /* Round-trip time of the idle link. */
+    uint64_t timed_in_flight_bytes; /* Bytes in flight when the round-trip measurement began. */
+    /* Peak number of bytes in flight since the last timed round trip. */
+    uint64_t peak_bytes;
+    uint64_t base_us; /* Round-trip time of the idle link. */
     /* Number of consecutive round trips that took longer than the target. */
     unsigned late_count;
     uint64_t late_since_us, late_shortest_us;

@@ -61,9 +61,7 @@
 #define PEER_HANDSHAKE_VERSION_BULK 4u
 
 enum peer_channel {
-    /*
-     * The channel value in a WELCOME frame. The connection keeps the channel that HELLO requested.
-     */
+    /* Sent in WELCOME frames, because only the HELLO frame chooses the connection's channel. */
     PEER_CHANNEL_NONE = 0,
     PEER_CHANNEL_MESSAGES = 1,
     PEER_CHANNEL_SNAPSHOT = 2,

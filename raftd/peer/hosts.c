@@ -38,7 +38,10 @@ void peer_hosts_introduce(struct peer_connection *connection)
     }
 }
 
-/* Returns the slot for a member. If the member has none, returns the slot of the oldest entry. */
+/*
+ * Returns the element of peers->introductions for member `id`. If there is none, returns the
+ * element with the lowest conf_index, for reuse.
+ */
 static struct peer_introduction *slot_for(struct peers *peers, node_id id)
 {
     struct peer_introduction *oldest = &peers->introductions[0];

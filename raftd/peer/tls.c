@@ -1,5 +1,6 @@
 /*
- * The dialing side offers its first cluster key, if it has one. It names the key by this identity:
+ * TLS for peer connections. If the dialing side has cluster keys, it offers the first one as a TLS
+ * pre-shared key (PSK). The PSK identity has this layout:
  *
  *   offset size
  *        0   16  id of the key, derived from the key with a one-way function
@@ -316,7 +317,7 @@ int peer_tls_create(struct peer_tls **out)
         free(tls);
         return MS_ENOMEM;
     }
-    /* These calls only store a pointer. */
+    /* These calls cannot fail, because they only store a pointer. */
     (void)BIO_meth_set_read_ex(tls->transport, transport_read);
     (void)BIO_meth_set_write_ex(tls->transport, transport_write);
     (void)BIO_meth_set_ctrl(tls->transport, transport_control);
@@ -356,7 +357,10 @@ static int create_context(int bundle_fd, SSL_CTX **out, struct ms_err *err)
     SSL_CTX_set_cert_verify_callback(context, verify_certificate, NULL);
     SSL_CTX_set_psk_use_session_callback(context, offer_key);
     SSL_CTX_set_psk_find_session_callback(context, accept_key);
-    /* Without session resumption, SSL_session_reused() means that a cluster key was used. */
+    /*
+     * Disable session resumption. SSL_session_reused() is true both for a resumed session and for a
+     * pre-shared key, and peer_tls_has_certificate() relies on it to detect the cluster key.
+     */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_num_tickets(context, 0);

@@ -41,7 +41,7 @@ bool peer_tls_is_first_byte(uint8_t byte);
 
 /* ---- credentials ---- */
 
-/* Creates an object without credentials. Returns MS_ENOMEM on failure. */
+/* Creates a struct peer_tls that has no credentials yet. Returns MS_ENOMEM on failure. */
 int peer_tls_create(struct peer_tls **out);
 
 /* Wipes and frees the credentials, after all sessions have been destroyed. Accepts NULL. */

@@ -15,7 +15,10 @@
 #include "common/types.h"
 #include "raftd/core/raft.h"
 
-/* MIN is the delay after the second consecutive failure. MAX is the upper limit on the delay. */
+/*
+ * The retry delay starts at SNAPSHOT_BACKOFF_MS_MIN after the second consecutive failure, and grows
+ * up to SNAPSHOT_BACKOFF_MS_MAX.
+ */
 #define SNAPSHOT_BACKOFF_MS_MIN 200u
 #define SNAPSHOT_BACKOFF_MS_MAX 5000u
 

@@ -107,8 +107,8 @@ int term_runs_learn(struct term_runs *terms, const struct ms_log_term_run *older
         return MS_EPROTO;
     }
     /*
-     * Prepend the older runs that storaged sent. A run is a range of entries with the same term.
-     * One of the older runs overlaps the first run that was already known, so merge those two runs.
+     * Prepend as many of the runs before older[overlap] as fit. older[overlap] has the same term as
+     * the first known run, so only extend that run back to older[overlap].index.
      */
     taken = overlap < TERM_RUNS_MAX - terms->count ? overlap : TERM_RUNS_MAX - terms->count;
     memmove(terms->runs + taken, terms->runs, terms->count * sizeof(terms->runs[0]));

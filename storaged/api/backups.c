@@ -139,7 +139,10 @@ static int create_stream(const struct api_backups *backups, struct export_stream
     return MS_OK;
 }
 
-/* Starts converting the backup's snapshot, if the snapshot exists and the slot's thread is idle. */
+/*
+ * Hands the backup's snapshot file to the thread of backup->stream, which prepares the data for
+ * download. Does nothing if the file is not available yet or that thread is still busy.
+ */
 static void start_stream(struct api_backup *backup)
 {
     if (backup->fd >= 0 && !export_stream_is_busy(backup->stream)) {

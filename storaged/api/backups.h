@@ -41,12 +41,16 @@ struct api_backup {
     enum ms_backup_format format;
     int status; /* any status other than MS_OK is sent to the apid and ends the backup */
     /*
-     * Descriptor of the snapshot file while this backup waits for `stream` to finish the slot's
-     * previous backup. Otherwise -1.
+     * Descriptor of the snapshot file, held only while `stream` is still busy with the previous
+     * backup. Otherwise -1.
      */
     int fd;
     raft_index snapshot_index;
-    bool had_space;    /* true if there was enough disk space at some time during this backup */
+    /*
+     * true if a disk space check has passed during this backup; only then can a later shortage
+     * abort it
+     */
+    bool had_space;
     bool is_streaming; /* true once `stream` has been started for this backup, not an earlier one */
     struct export_stream *stream; /* created for the slot's first backup, and then reused */
 };
@@ -67,14 +71,16 @@ struct api_backups {
 /* Stops the background threads. Call api_backups_drop() for every apid first. */
 void api_backups_fini(struct api_backups *backups);
 
-/* Collects the progress of the background threads. */
+/*
+ * Checks the background thread of each backup for finished work, and fails the backup if its thread
+ * reported an error.
+ */
 void api_backups_collect(struct api_backups *backups);
 
 /*
- * Aborts backups that hold on to disk space during a shortage. A backup is aborted if it began
- * before the shortage and is still reading a snapshot file that has been deleted. Snapshots before
- * oldest_index have been deleted. Call this function periodically, even while there is enough
- * space.
+ * Frees disk space during a shortage (is_short) by aborting the backups that keep a deleted
+ * snapshot file open. Snapshots older than oldest_index count as deleted. Backups that began during
+ * the shortage are not aborted. Call this function periodically, even while there is enough space.
  */
 void api_backups_check_space(struct api_backups *backups, bool is_short, raft_index oldest_index);
 

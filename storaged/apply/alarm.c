@@ -241,8 +241,8 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
         break;
     case MS_COMMAND_COMPACT:
         /*
-         * a history compaction counts as a change only if a client requested it; automatic
-         * compactions have client id 0
+         * a CORRUPT alarm blocks compactions that a client requested, but not automatic ones, which
+         * have client id 0
          */
         changes = step->command->id.client_id != 0;
         break;
@@ -259,7 +259,7 @@ static enum ms_result_code rejection_code(const struct apply_step *step)
     if (is_corrupt) {
         return changes ? MS_RESULT_CORRUPT : MS_RESULT_OK;
     }
-    /* some alarm is active and no CORRUPT alarm applies, which leaves only NO_SPACE */
+    /* the active alarm must be NO_SPACE, because CORRUPT was handled above */
     return grows_store ? MS_RESULT_NO_SPACE : MS_RESULT_OK;
 }
 

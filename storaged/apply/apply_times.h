@@ -26,9 +26,8 @@
 #define APPLY_TIMES_LEVEL_SAMPLES 16
 
 /*
- * Maximum time that one gap between two calls of apply_times_record() adds to the age of a lease. A
- * long gap occurs while storaged is down. Clients cannot renew their leases then, so the gap must
- * not make the leases expire.
+ * A lease ages by at most this much between two calls of apply_times_record(). The limit keeps
+ * leases from expiring because storaged was down, when clients could not renew them.
  */
 #define APPLY_TIMES_GAP_MAX_MS 600
 
@@ -46,8 +45,8 @@ struct apply_times {
     _Atomic raft_term term;            /* leadership term that the samples belong to */
     _Atomic uint64_t last_recorded_ms; /* time of the last apply_times_record() call */
     /*
-     * A clock that advances by the elapsed time at each update. After a long gap between updates,
-     * such as a storaged outage, it advances by only APPLY_TIMES_GAP_MAX_MS.
+     * Elapsed time, not counting most of any storaged downtime. Each update adds the time since the
+     * previous update, but at most APPLY_TIMES_GAP_MAX_MS.
      */
     _Atomic uint64_t clock_ms;
     uint64_t record_count;

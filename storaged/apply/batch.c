@@ -164,8 +164,8 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
 }
 
 /*
- * Applies the next entries in one engine commit: either consecutive point commands, or one range
- * command.
+ * Applies the next batch of entries in one engine commit. A range command (apply_estimate.is_range)
+ * is always applied in a batch of its own.
  */
 static int apply_some(struct apply *apply, struct work *work)
 {

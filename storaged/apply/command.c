@@ -194,7 +194,10 @@ static int load_duplicate_result(struct apply_step *step, struct apply_result *r
             rc = ms_err_set(step->err, MS_ECORRUPT, 0, "the body of a stored result is missing");
         }
     } else if ((step->outcome.flags & OUTCOME_BODY_OMITTED) != 0 && result->code == MS_RESULT_OK) {
-        /* A denied operation must not be evaluated, because its result would reveal the keys. */
+        /*
+         * Recompute the result only if the operation succeeded. Recomputing a denied operation
+         * would reveal keys that the user may not read.
+         */
         result->code = MS_RESULT_BODY_LOST;
         rc = step->command->kind == MS_COMMAND_OP ? recompute_result(step, &result->code) : MS_OK;
     }

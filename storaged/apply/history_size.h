@@ -47,7 +47,7 @@ struct history_size {
     struct history_size_bucket open; /* newest bucket, which is still growing */
     /* total size of the history, which is the sum of all buckets */
     uint64_t bytes;
-    uint64_t dropped_bytes; /* history dropped by compaction since startup */
+    uint64_t dropped_bytes; /* size of the history compacted since startup */
     uint64_t stored_bytes;  /* total size of the versions written since startup */
     /* true if the `buckets` array has changed since it was last written to the engine */
     bool buckets_changed;

@@ -20,8 +20,8 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
         const struct lease *lease = id != 0 ? lease_table_find(leases, id) : NULL;
 
         /*
-         * Treat a lease that belongs to a single key as missing. It ends with that key, possibly
-         * before the imported key is attached to it.
+         * An imported key may not use another key's private lease. That lease ends with its own
+         * key, which could happen before the imported key is attached.
          */
         if (id != 0 && (lease == NULL || lease->is_key_owned)) {
             return MS_RESULT_LEASE_NOT_FOUND;
@@ -40,9 +40,9 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
 }
 
 /*
- * Returns true if this mirror write must delete some keys and create them again. A mirrored key
- * must get the same version as in the source, but a put can only raise the version. Keys whose
- * local version is too high are therefore deleted first.
+ * Returns true if this mirror write may have to delete keys and create them again. Each mirrored
+ * key must end up with the same version as in the source. A put cannot lower a key's version, so a
+ * key whose local version is too high is deleted first.
  */
 static bool recreates_keys(const struct ms_import_mirror *mirror)
 {
@@ -63,8 +63,9 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
     }
     changes = recreates_keys(&import.mirror) ? 2 : 1;
     /*
-     * Besides writing a key, the import may detach it from its old lease, end that lease, and
-     * attach the key to another lease. The attachment record holds a second copy of the key.
+     * Allow 3 extra operations per key: detaching the key from its old lease, ending that lease,
+     * and attaching the key to a new lease. Attaching also needs extra bytes, because it stores a
+     * second copy of the key.
      */
     *batch_size = (struct engine_batch_size){
         .operations = (3 + changes) * import.key_count + import.lease_count,
@@ -89,8 +90,8 @@ static int import_key(struct apply_step *step, const struct ms_kv *kv, uint32_t 
     }
     if (rc == MS_OK && !change.tombstone) {
         /*
-         * Make the version higher than the existing one. In particular, the engines assume that
-         * version 1 never replaces an existing key.
+         * The key already exists, so its version must increase. Keeping an imported version of 1
+         * would be wrong, because the engines take version 1 to mean a new key.
          */
         change.kv.version = MAX(kv->version, old.version + 1);
     }

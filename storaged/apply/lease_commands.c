@@ -191,9 +191,9 @@ int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *bat
 }
 
 /*
- * Base memory limit for sorting the keys of a revoked lease. The actual limit is this value plus
- * one byte for each key in the store. A larger store gets more memory because keys that do not fit
- * must be found by scanning the store, and that scan takes longer in a larger store.
+ * Sorting the keys of a revoked lease may use this much memory, plus one byte per key in the store.
+ * If the lease's keys do not fit, they are found by scanning the store. That scan is slower in a
+ * large store, which is why the limit grows with the store.
  */
 #define SORT_BYTES ((size_t)4 << 20)
 

@@ -52,7 +52,7 @@
  * roles were at revision auth_revision.
  */
 struct lease_writer {
-    /* the user's ID, or 0 if no user is known to have write access to all the lease's keys */
+    /* ID of the user that passed the permission check, or 0 if no check is cached */
     uint32_t user;
     uint32_t auth_revision;
 };
@@ -61,8 +61,8 @@ struct lease {
     struct ms_id_node node; /* node.id is the lease id */
     uint64_t ttl_s;
     /*
-     * remaining time that the last lease checkpoint recorded; 0 means the full TTL. An import can
-     * set it higher than the TTL (hold_s in common/kv/import.h).
+     * Seconds that the lease had left at its last checkpoint, or 0 for the full TTL. For an
+     * imported lease, this value can exceed the TTL (see hold_s in common/kv/import.h).
      */
     uint64_t remaining_s;
     raft_index renewal_index; /* log index of the grant or the last renewal */

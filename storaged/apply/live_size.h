@@ -2,9 +2,10 @@
  * Live size: tracks how many bytes the current versions of all keys occupy. A version is measured
  * as in history_size.h, so the result does not depend on the storage engine.
  *
- * From cluster version 2 on, the size is stored as a metadata record. If the state has no such
- * record, the keys are counted in short steps while entries are being applied. During that count, a
- * change adjusts the size only if its key has already been counted.
+ * From cluster version 2 on, the size is stored as a metadata record. If that record is missing,
+ * the size is recomputed by scanning the keys in short steps, while log entries continue to be
+ * applied. A write during the scan adjusts the size only if the scan has passed its key. Otherwise
+ * the scan counts the key later.
  */
 #ifndef METASTORE_STORAGED_APPLY_LIVE_SIZE_H
 #define METASTORE_STORAGED_APPLY_LIVE_SIZE_H
@@ -36,7 +37,10 @@ struct live_size {
 /* Loads the stored size, if there is one. Returns MS_ECORRUPT or an engine error on failure. */
 int live_size_load(struct live_size *size, struct engine *engine, struct ms_err *err);
 
-/* Writes the size to the engine's open batch, if the size is complete and has changed. */
+/*
+ * Writes the size to the engine's open batch. Does nothing if the size is unchanged, or if the
+ * initial count of all keys has not finished.
+ */
 int live_size_store(struct live_size *size, struct engine *engine, struct ms_err *err);
 
 /* Accounts for a change. `old` is the version that it replaces, or NULL if there is none. */

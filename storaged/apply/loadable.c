@@ -18,9 +18,8 @@ struct records_engine {
 };
 
 /*
- * Reads the snapshot's metadata records, except the leases. Loading the leases would build a lease
- * table in addition to the node's own, which could take a large part of the node's memory.
- * check_record() validates the leases instead.
+ * Reads the snapshot's metadata records, but skips the lease records to save memory: loading them
+ * would build a second lease table. check_record() validates the lease records separately.
  */
 static int read_records(struct engine *base, const struct engine_record_range *range,
                         engine_record_visitor *visit, void *ctx, struct ms_err *err)
@@ -77,9 +76,8 @@ int loadable_check(const struct engine *engine, struct engine_snapshot *snapshot
     }
     apply_destroy(apply);
     /*
-     * Report an unsupported cluster version as corruption. The snapshot was taken from the state
-     * that this build is already running, so an intact version record would name a supported
-     * version.
+     * MS_EVERSION means here that the cluster version record is corrupt. The snapshot is a copy of
+     * the state that this build is running, so this build must support the real version.
      */
     return rc == MS_EVERSION
                ? ms_err_set(err, MS_ECORRUPT, 0, "the cluster version record is invalid")

@@ -5,9 +5,10 @@
 #include "storaged/apply/private.h"
 
 /*
- * After a restore from a backup, the first Raft term is a timestamp. Terms from TERM_MIN up to
- * TERM_MAX are treated as such timestamps. TERM_MIN is the start of 2025. TERM_MAX prevents an
- * overflow when the term is multiplied by a constant to get the first revision after the restore.
+ * A cluster that is restored from a backup uses a timestamp as its first Raft term. A term counts
+ * as a timestamp if it is in [TERM_MIN, TERM_MAX). TERM_MIN is the start of 2025. The first
+ * revision after the restore is a multiple of the term, and TERM_MAX keeps that product from
+ * overflowing.
  */
 #define TERM_MIN UINT64_C(157766400000)
 #define TERM_MAX (UINT64_C(1) << 48)
@@ -51,9 +52,9 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision)
         return next_long_revision(term, revision);
     }
     /*
-     * Use the revision derived from the clock if it exceeds the backup's revision. Otherwise use
-     * the sum of the backup's revision, a fixed amount and an offset that depends on the clock.
-     * Because of that offset, two restores of the same backup get different revisions.
+     * The result must exceed the backup's revision. If `next`, which comes from the clock, is too
+     * low, add REVISION_BUMP_FALLBACK to the backup's revision instead. Also add an offset taken
+     * from `next`, so that two restores of the same backup get different revisions.
      */
     return next > revision ? next
                            : revision + REVISION_BUMP_FALLBACK + next % REVISION_BUMP_FALLBACK;

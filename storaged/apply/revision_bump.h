@@ -56,18 +56,18 @@
 #define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
 
 /*
- * Size of the value of ENGINE_RECORD_RESTORED, the record that marks a restore from a backup. The
- * value holds a term, a format byte and the minimum revision. In builds that predate cluster
- * version negotiation, the value held only the term. The record's name consists of the tag
- * ENGINE_RECORD_RESTORED alone.
+ * Layout of the record that marks a restore from a backup. Its name is just the tag
+ * ENGINE_RECORD_RESTORED. Its value holds a term, a format byte and the minimum revision. Builds
+ * without cluster versions wrote a shorter value that holds only the term.
  */
 #define REVISION_BUMP_RECORD_BYTES     17
 #define REVISION_BUMP_OLD_RECORD_BYTES 8
 #define REVISION_BUMP_RECORD_FORMAT    2
 
 /*
- * Returns the initial term of a node restored at wall_ms (from ms_clock_wall_ms()). last_term is
- * the term of the backup's last entry.
+ * Returns the first Raft term of a restored node. The term is normally derived from wall_ms, the
+ * time of the restore (from ms_clock_wall_ms()). It is never lower than last_term, the term of the
+ * backup's last entry.
  */
 raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 
@@ -78,9 +78,9 @@ raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
 uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /*
- * A restored cluster normally derives its first revision from the clock, which makes that revision
- * higher than the first revision after any earlier restore. Returns true if this is possible for a
- * restore at time wall_ms. `backup` is the store metadata in the backup.
+ * Returns true if a restore at time wall_ms can derive the cluster's first revision from the clock.
+ * A revision derived from the clock is higher than the first revision of any earlier restore.
+ * `backup` is the store metadata in the backup.
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 

@@ -15,9 +15,9 @@
 #define CODE_MASK ((1u << CODE_BITS) - 1)
 
 /*
- * Only the result codes below LOW_CODES fit in CODE_BITS bits. A higher code is stored as the
- * difference from LOW_CODES. To mark this case, the outcome's flags are set to HIGH_CODE_FLAGS, a
- * combination that never occurs otherwise.
+ * An outcome has CODE_BITS bits for its result code, which is enough only for codes below
+ * LOW_CODES. Any other code is stored as (code - LOW_CODES), and is marked with the flags
+ * HIGH_CODE_FLAGS. No other outcome has that combination of flags.
  */
 #define LOW_CODES       CODE_MASK
 #define HIGH_CODE_FLAGS (OUTCOME_BODY_STORED | OUTCOME_BODY_OMITTED)

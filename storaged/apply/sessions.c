@@ -50,8 +50,7 @@ static int drop_chunk(struct sessions *sessions, struct session *session, uint64
 
 /*
  * Raises the session's watermark, which is the lowest sequence number whose outcome is kept.
- * Outcomes are stored in groups, called chunks. Drops at most SESSIONS_CHUNKS_MAX chunks below the
- * watermark.
+ * Deletes the chunks (groups of outcomes) that lie entirely below the new watermark.
  */
 static int raise_watermark(struct sessions *sessions, struct session *session, uint64_t watermark,
                            struct engine *engine, struct ms_err *err)

@@ -142,10 +142,11 @@ bool sessions_next(const struct sessions *sessions, uint64_t client_id, uint64_t
                    uint64_t *seq, struct op_outcome *out);
 
 /*
- * Records an operation's outcome, and which earlier results the client has acknowledged. The
- * operation's sequence number must be at least the session's watermark, the lowest sequence number
- * whose outcome is kept. Result bodies are written to or removed from the open engine batch
- * immediately. Returns MS_ENOMEM, with the table unchanged, or an engine error.
+ * Records an operation's outcome in its client's session, along with the client's acknowledgment of
+ * earlier results. The stored result bodies are updated at once, in the open engine batch.
+ *
+ * The operation's sequence number must not be below the session's watermark (the lowest sequence
+ * number whose outcome is kept). Returns MS_ENOMEM, with the table unchanged, or an engine error.
  */
 int sessions_record(struct sessions *sessions, struct engine *engine,
                     const struct sessions_entry *entry, struct ms_err *err);

@@ -26,15 +26,13 @@ struct session_chunk {
 
 /*
  * One client's session, which stores the outcomes of the client's operations in numbered groups
- * called chunks. The watermark is the lowest sequence number whose outcome is kept.
+ * called chunks. `watermark` is the lowest sequence number whose outcome is kept.
  *
- * The lowest chunk number in use is watermark / SESSIONS_CHUNK. The chunk numbers in use span fewer
- * than SESSIONS_CHUNKS_MAX values, so two chunks never map to the same element of the `chunks`
- * array.
+ * The chunks in use are numbered from watermark / SESSIONS_CHUNK to `newest`. That range always
+ * fits in the `chunks` array.
  *
- * The watermark and last_index are saved as part of every stored chunk. A session always has at
- * least one stored chunk. When the session is loaded, both values come from the most recently
- * written chunk.
+ * `watermark` and `last_index` are saved in every stored chunk, and are loaded from the chunk that
+ * was written last. A session always has at least one stored chunk.
  */
 struct session {
     uint64_t client_id;
@@ -108,8 +106,8 @@ int session_body_store(struct session *session, struct session_chunk *chunk, str
                        const struct sessions_entry *entry, unsigned *flags, struct ms_err *err);
 
 /*
- * Deletes the stored result bodies of a chunk that is being dropped. A chunk is a group of
- * consecutive operation outcomes.
+ * Deletes the stored result bodies of all operations in `chunk` (see sessions.h). Call it when the
+ * chunk is dropped.
  */
 int session_bodies_remove(struct session *session, struct session_chunk *chunk,
                           struct engine *engine, struct ms_err *err);

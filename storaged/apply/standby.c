@@ -66,7 +66,7 @@ static int return_state(struct apply_step *step)
 
 /* ---- staged keys ---- */
 
-/* A staged part that has been read. The reader frees `body`. */
+/* A part of an import, loaded from its ENGINE_RECORD_STAGED record. The caller frees `body`. */
 struct part {
     uint8_t *body;
     struct ms_import import;
@@ -251,8 +251,8 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
     }
     if (mirror->action == MS_MIRROR_WRITE && mirror->part > 0) {
         /*
-         * Reserve two engine operations for each staged key, as a range deletion does for each
-         * deleted key. A key with a lease needs more, so double the estimate if any lease exists.
+         * Reserve two engine operations for each staged key. Keys with leases need more, so double
+         * the estimate if the store has any lease.
          */
         const size_t factor = lease_table_count(step->apply->lease_table) > 0 ? 2 : 1;
 
@@ -278,7 +278,10 @@ static bool changes_keys(const struct apply_step *step)
     return false;
 }
 
-/* Logins and `auth reset-root` must work in a standby too. */
+/*
+ * Returns true for an auth command that a standby must reject. Adding a token key and commands from
+ * the system user are allowed, because logins and `auth reset-root` need them.
+ */
 static bool changes_users(const struct ms_command *command)
 {
     struct ms_auth_change change;
@@ -371,8 +374,8 @@ static int write_batch(struct apply_step *step, const struct ms_import *import)
     struct ms_standby *standby = &step->apply->standby;
 
     /*
-     * Advance the standby's replication position only for a batch without leases. The mirror sends
-     * leases ahead of the keys that use them.
+     * A batch with leases does not advance the standby's replication position, because the keys
+     * that use those leases are still to come.
      */
     if (import->lease_count == 0) {
         standby->position = import->mirror.position;
@@ -389,7 +392,10 @@ static int change_user(struct apply_step *step, const struct ms_auth_change *cha
         ms_auth_find(&step->apply->auth, MS_AUTH_ADD_USER, change->name);
 
     step->apply->standby.position.flags |= MS_STANDBY_COPYING_USERS;
-    /* Setting the same password again would invalidate the user's tokens. */
+    /*
+     * Skip the change if the user already has this password, because every password change
+     * invalidates the user's tokens.
+     */
     if (change->action == MS_AUTH_CHANGE_PASSWORD && user != NULL &&
         ms_auth_bytes_compare(user->value.argument, change->argument) == 0) {
         return MS_OK;
@@ -434,8 +440,8 @@ int apply_standby_action(struct apply_step *step, const struct ms_import *import
         return return_state(step);
     }
     /*
-     * Discard the staged parts of a multi-part write unless this action continues that write. This
-     * ensures that no action can end a lease that a staged key still refers to.
+     * Discard any unfinished multi-part write, unless this action is its next part. Otherwise the
+     * action could end a lease that is still needed by a key of the unfinished write.
      */
     rc = import->mirror.part == 0 ? discard_staged(step) : MS_OK;
     if (rc == MS_OK) {

@@ -22,9 +22,8 @@ static bool agrees(const struct ms_check_member *member, uint64_t hash)
 }
 
 /*
- * Checks whether `hash` is the correct state hash, by counting the members that reported it. If
- * enough voters agree on it, records it in *decision. If a voter reported a different hash, sets
- * decision->has_conflict.
+ * Records `hash` in *decision as the correct state hash if enough voters reported it. Sets
+ * decision->has_conflict if any voter reported a different hash.
  */
 static void weigh_hash(const struct ms_check *latest, uint64_t hash,
                        struct state_decision *decision)

@@ -4,9 +4,9 @@
  *
  * Members report their hashes in log entries, so all reach the same decision at the same index. The
  * decision is conclusive if all voters report the same hash, or if the voters that report it
- * outnumber all other voters. A voter that recently received its state as a snapshot only repeats
- * the sender's hash. If the voters disagree, its report is therefore not counted in support of that
- * hash.
+ * outnumber all other voters. When voters disagree, a voter that recently received its state as a
+ * snapshot does not count in support of its hash, because it merely has a copy of the sender's
+ * state.
  *
  * Two kinds of CORRUPT alarm can follow:
  *
@@ -25,8 +25,8 @@
 #include "common/kv/state_check.h"
 
 /*
- * The result so far of the current round of comparing the members' state hashes. The result is
- * conclusive once enough voters agree, and never changes after that.
+ * The outcome of the current state check, which compares the members' state hashes. Once enough
+ * voters have reported the same hash, the outcome is conclusive and no longer changes.
  */
 struct state_decision {
     bool is_conclusive;

@@ -43,8 +43,9 @@ struct state_dir_ops {
     int (*checkpoint)(const struct state_dir *state_dir, struct engine *engine, uint64_t budget_ms,
                       struct ms_err *err);
     /*
-     * True if the flushed state survives a power failure. If the state contradicts the Raft log at
-     * startup, a durable state is reported as corrupt, whereas a non-durable state is rebuilt.
+     * True if the flushed state survives a power failure. This decides what happens if the state
+     * contradicts the Raft log at startup: if true, corruption is reported; if false, the state is
+     * rebuilt.
      */
     bool durable;
     bool shared; /* true if other processes can read the state's files directly */

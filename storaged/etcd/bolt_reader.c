@@ -25,9 +25,9 @@
 #define DEPTH_MAX 40
 
 /*
- * Maximum size of a node's head: the first part of a page and its overflow pages, which is loaded
- * with one read. The head always includes the whole array of elements. Keys and values that extend
- * beyond the head are read one at a time.
+ * Maximum number of bytes that are read at once from the start of a struct node, into its `head`.
+ * This size covers the page header and the largest possible array of elements. Keys and values
+ * beyond it are read one at a time.
  */
 #define HEAD_BYTES_MAX (BOLT_PAGE_HEADER_BYTES + UINT16_MAX * BOLT_ELEMENT_BYTES)
 
@@ -210,7 +210,10 @@ static int visit_element(struct scan *scan, const struct node *node, size_t at, 
 
 static int visit_page(struct scan *scan, uint64_t page, unsigned depth);
 
-/* Visits all items in and below a node, whose head must include the page header. */
+/*
+ * Visits all items of a node and its descendants. At least the node's page header must already have
+ * been read into node->head.
+ */
 static int visit_node(struct scan *scan, const struct node *node, unsigned depth)
 {
     const uint16_t flags = ms_le_get_u16(node->head.data + BOLT_PAGE_FLAGS_AT);

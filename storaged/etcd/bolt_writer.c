@@ -19,9 +19,9 @@
 #define FREELIST_PAGE BOLT_META_PAGES
 
 /*
- * The size up to which a leaf is filled. Each leaf is padded to a whole number of pages, so
- * single-page leaves could waste half of their space. bbolt splits a large leaf when it first
- * modifies that leaf.
+ * Target size of a leaf. Each leaf is padded to a whole number of pages, so a leaf of many pages
+ * wastes less space than several single-page leaves. Large leaves are harmless, because bbolt
+ * splits a leaf when it first modifies it.
  */
 #define LEAF_BYTES (16 * BOLT_PAGE_BYTES)
 
@@ -219,9 +219,9 @@ static int move_to_page(struct bolt_writer *writer, struct node *node, size_t co
 }
 
 /*
- * Writes the node as a page. Then, going up the tree, writes a page for each branch node that has
- * outgrown the page size. Such a branch holds back its last CHILDREN_MIN elements, so that the next
- * page on its level has enough children even if no more elements follow.
+ * Writes `node` as a page, and then each of its ancestors that has outgrown the page size. An
+ * ancestor's last CHILDREN_MIN elements are saved for the next page on the same level. That page
+ * then has enough children even if no more elements are added.
  */
 static int flush(struct bolt_writer *writer, struct node *node, struct ms_err *err)
 {

@@ -22,15 +22,16 @@
 
 struct bolt_writer;
 
-/* The facts about a whole file that its meta pages contain. */
+/* A bbolt file's root page number and size, which are written to its meta pages. */
 struct bolt_layout {
     uint64_t root_page;
     uint64_t pages; /* The file has this many pages of BOLT_PAGE_BYTES. */
 };
 
 /*
- * Creates a writer. For the first pass, `output` is NULL and bolt_writer_finish() sets *layout. For
- * the second pass, *layout is the result of the first pass. Both pointers are borrowed.
+ * Creates a writer for one of the two passes described at the top of this file. For the first pass,
+ * set `output` to NULL; bolt_writer_finish() then fills in *layout. For the second pass, supply the
+ * output and that same layout. `output` and `layout` are borrowed.
  */
 int bolt_writer_create(const struct snapshot_output *output, struct bolt_layout *layout,
                        struct bolt_writer **out, struct ms_err *err);

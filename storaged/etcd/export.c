@@ -89,7 +89,10 @@ static void add_bytes(struct message *message, unsigned field, struct ms_auth_by
     }
 }
 
-/* Moves exporter->nested into a field of exporter->message, even if it is empty. */
+/*
+ * Appends exporter->nested to exporter->message as field number `field`, and clears
+ * exporter->nested. An empty nested message is appended too.
+ */
 static void add_nested(struct exporter *exporter, unsigned field)
 {
     add_tagged(&exporter->message, field << 3 | WIRE_BYTES, exporter->nested.len_bytes);
@@ -121,10 +124,9 @@ static int put_lease(struct exporter *exporter, const struct lease *lease, struc
     add_number(&exporter->message, ETCD_LEASE_ID, lease->node.id);
     add_number(&exporter->message, ETCD_LEASE_TTL, lease->ttl_s);
     /*
-     * Store the remaining TTL only for the lease of a REST key with a TTL, because clients do not
-     * renew such a lease. A lease that is renewed could expire early: unless lease checkpoints are
-     * enabled, etcd keeps using the stored remaining TTL for every renewal, instead of the full
-     * TTL.
+     * Store the remaining TTL only for a lease that belongs to a REST key, because clients never
+     * renew such a lease. Any other lease could expire early: unless lease checkpoints are enabled,
+     * etcd renews a lease to its stored remaining TTL instead of its full TTL.
      */
     if (lease->is_key_owned) {
         add_number(&exporter->message, ETCD_LEASE_REMAINING_TTL, lease->remaining_s);
@@ -191,10 +193,12 @@ static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct 
 }
 
 /*
- * Completes the bucket `key`, making sure that its last entry has the store's current revision.
- * etcd's tools read the revision from that entry. After a revision bump or a compacted delete, the
- * last change has a lower revision, so this function appends a tombstone for the empty key. No
- * client can read or watch the empty key.
+ * Completes etcd's bucket named "key".
+ *
+ * etcd's tools take the store's revision from the last entry of this bucket. That entry can be
+ * older than the store's revision, for example if compaction removed a final delete. In that case,
+ * this function appends a dummy entry at the store's revision: a tombstone for the empty key, which
+ * no client can read or watch.
  */
 static int end_keys(struct exporter *exporter, struct ms_err *err)
 {
@@ -276,7 +280,10 @@ static void encode_role(struct exporter *exporter, const struct ms_auth_change *
     }
 }
 
-/* Writes the bucket of the users or of the roles. `action` selects the rows. */
+/*
+ * Writes all users or all roles to etcd's bucket `bucket`. `action` is MS_AUTH_ADD_USER for users,
+ * or MS_AUTH_ADD_ROLE for roles.
+ */
 static int write_rows(struct exporter *exporter, enum ms_auth_action action,
                       void (*encode)(struct exporter *exporter, const struct ms_auth_change *row),
                       const char *bucket, struct ms_err *err)

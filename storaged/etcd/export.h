@@ -20,7 +20,7 @@ struct etcd_export_summary {
     struct bolt_layout layout;
     /* Number of users whose password hash etcd cannot verify, because it is not a bcrypt hash. */
     size_t argon2_users;
-    /* The names of those users, separated by commas. Names that do not fit are left out. */
+    /* Comma-separated names of the users counted in argon2_users, as many as fit. */
     char argon2_names[ETCD_EXPORT_NAMES_BYTES];
 };
 

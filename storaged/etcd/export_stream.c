@@ -32,7 +32,7 @@ struct export_stream {
     struct ms_work_thread thread;
     int ready_fd; /* eventfd that becomes readable when more bytes are available */
     sem_t wake;   /* posted when the owner has read bytes or canceled the conversion */
-    /* offsets in the result up to which the owner may read, and has read */
+    /* the owner may read the first published_bytes of the output, and has read consumed_bytes */
     _Atomic uint64_t published_bytes;
     _Atomic uint64_t consumed_bytes;
     uint64_t size_bytes; /* set before the first bytes are published */

@@ -33,9 +33,12 @@ void export_stream_fds(const struct export_stream *stream, int out[EXPORT_STREAM
 bool export_stream_is_busy(const struct export_stream *stream);
 
 /*
- * Starts converting the snapshot file `fd`, and discards unread output of the previous conversion.
- * Takes ownership of fd, whose file position nothing else may use. The stream must not be busy. If
- * to_etcd is false, the file is passed through unchanged.
+ * Starts converting the snapshot file `fd` to etcd's format, or passing it through unchanged if
+ * to_etcd is false. Discards any unread output of the previous conversion. The stream must not be
+ * busy.
+ *
+ * Takes ownership of fd. The stream moves the file position, so no duplicate of fd may rely on that
+ * position.
  */
 void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd);
 
@@ -43,15 +46,19 @@ void export_stream_take_file(struct export_stream *stream, int fd, bool to_etcd)
 void export_stream_cancel(struct export_stream *stream);
 
 /*
- * Clears the readiness of the descriptors from export_stream_fds(). If a conversion has failed,
- * returns its error once. A canceled conversion fails with MS_EAGAIN.
+ * Call this function when a descriptor from export_stream_fds() is readable. It resets those
+ * descriptors. If a conversion has failed since the last call, returns its error, which is
+ * MS_EAGAIN if the conversion was canceled.
  */
 int export_stream_collect(struct export_stream *stream, struct ms_err *err);
 
 /* Returns the number of bytes that can be read now. */
 size_t export_stream_available_bytes(const struct export_stream *stream);
 
-/* Returns the size of the whole result. It is valid once any bytes have been available. */
+/*
+ * Returns the total size of the conversion's output. Call it only after
+ * export_stream_available_bytes() has returned a nonzero value for this conversion.
+ */
 uint64_t export_stream_size_bytes(const struct export_stream *stream);
 
 /* Moves the next len_bytes bytes, which must be available, to dst. */

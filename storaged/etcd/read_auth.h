@@ -23,8 +23,8 @@ int etcd_auth_read(const struct bolt_reader *bolt, const struct etcd_read_events
                    struct etcd_auth *auth, struct ms_err *err);
 
 /*
- * Writes the records of the auth state to a sink, as if the log entry at `index` had changed it
- * last. Returns the sink's error on failure.
+ * Writes the records of the auth state to a sink. `index` is stored as the log index of the last
+ * change to the auth state. Returns the sink's error on failure.
  */
 int etcd_auth_export(const struct etcd_auth *auth, raft_index index, const struct engine_sink *sink,
                      struct ms_err *err);

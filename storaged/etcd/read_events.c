@@ -1,6 +1,4 @@
-/*
- * Formats the warnings of the reader of etcd's files.
- */
+/* Formats warnings about problems found while reading etcd's files. */
 #include "storaged/etcd/read_events.h"
 
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /*
  * Converts the keys in four steps:
  *
- *   1. Scan etcd's changes, and give a description of each one (struct version) to a sorter.
+ *   1. Scan etcd's changes, and sort them by key. Each becomes a struct version, without its value.
  *   2. Scan the versions by key. This finds the live keys and their leases, and the versions that
  *      a compaction has made unreadable. etcd may not have removed all of those yet.
  *   3. Scan the versions by key again, and write the list of revisions of each key.
@@ -23,8 +23,9 @@
 #include "storaged/etcd/sorter.h"
 
 /*
- * Number of bins in which the size of the history is added up. Each bin covers a run of consecutive
- * changes. The bins allow sizes that are computed in key order to be reported in revision order.
+ * Size of a histogram of the history's bytes by revision. Each bin covers a run of consecutive
+ * changes. The histogram is needed because the sizes are computed in key order, but
+ * history_size_add() takes them in revision order.
  */
 #define HISTORY_BINS 1024
 
@@ -172,8 +173,8 @@ static int export_attachment(void *ctx, struct etcd_bytes name, struct etcd_byte
 /* ---- etcd's changes ---- */
 
 /*
- * Decodes the revision in the name of an item of etcd's bucket `key`, and stores it in
- * keys->last_change. The revision must come after that of the previous item.
+ * In etcd's bucket `key`, each item is named after its revision. Decodes `name` into
+ * keys->last_change, and fails unless the revision is later than the previous item's.
  */
 static int decode_revision(struct etcd_keys *keys, struct etcd_bytes name, struct ms_err *err)
 {
@@ -216,9 +217,9 @@ static int decode_change(struct etcd_keys *keys, struct etcd_bytes name, struct 
                                   .tombstone = rev->tombstone};
     keys->done_bytes += name.len_bytes + message.len_bytes;
     /*
-     * Skip two kinds of item. An empty item only raises the revision; it is written by `etcdutl
-     * snapshot restore --bump-revision`. A tombstone whose key is too long for metastore can be
-     * left over from a key that was deleted and compacted.
+     * Skip empty items, which `etcdutl snapshot restore --bump-revision` writes only to raise the
+     * revision. Also skip tombstones of keys that are too long for metastore. Such a tombstone can
+     * remain even after the key was deleted and compacted.
      */
     if (rc != MS_OK || message.len_bytes == 0 ||
         (out->tombstone && key.len_bytes > MS_KEY_BYTES_MAX)) {
@@ -481,9 +482,10 @@ int etcd_keys_create(const struct etcd_keys_options *options, struct ms_store_me
         rc = classify_all(keys, err);
     }
     /*
-     * If a revision changes the same key twice, raise the compact revision to it, because
-     * metastore's engines store only one change per key and revision. etcd produces such a revision
-     * when a transaction deletes an open-ended range and also puts a key in that range.
+     * metastore's engines cannot store two changes of one key in the same revision. If etcd's
+     * history has such a revision, compact the history up to it, which leaves only the key's final
+     * state. This happens when a transaction deletes an open-ended range and also puts a key in
+     * that range.
      */
     if (rc == MS_OK && keys->repeated_at > keys->meta.compact_revision) {
         etcd_warn(options->events,

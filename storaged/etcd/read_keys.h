@@ -46,9 +46,10 @@ void etcd_keys_destroy(struct etcd_keys *keys);
 size_t etcd_keys_lease_count(const struct etcd_keys *keys);
 
 /*
- * Writes the records of the leases and of the history size, then the keys, and then the changes.
- * Metadata records must be written in name order, so the caller must first write any that sort
- * before these. Returns the errors of etcd_keys_create() or the sink's error.
+ * Writes to `sink`, in this order: the metadata records for the leases and the history size, the
+ * keys, and the changes. A sink needs its metadata records sorted by name, so the caller must
+ * already have written all records with lower names. Returns the errors of etcd_keys_create() or
+ * the sink's error.
  */
 int etcd_keys_export(struct etcd_keys *keys, const struct engine_sink *sink, struct ms_err *err);
 

@@ -1,6 +1,7 @@
 /*
- * Reads the membership from etcd's database. The membership is not converted. A restore compares it
- * with the members of the new cluster, so that a cluster is not split by mistake.
+ * Reads the member list from etcd's database. A restore uses this list only to check the member
+ * list of the new cluster. Restoring with an incomplete list could split the members into several
+ * clusters.
  */
 #ifndef METASTORE_STORAGED_ETCD_READ_MEMBERS_H
 #define METASTORE_STORAGED_ETCD_READ_MEMBERS_H

@@ -99,8 +99,8 @@ struct wal_scan {
      * field is 0 if there is no matching entry.
      */
     raft_index first_possible; /* first entry that may change keys, leases, users or roles */
-    raft_index last_possible;  /* upper bound on the last entry that may change such data */
-    raft_index first_certain;  /* first entry that certainly changes such data */
+    raft_index last_possible;  /* no later entry changes keys, leases, users or roles */
+    raft_index first_certain;  /* first entry that certainly changes keys, leases, users or roles */
 };
 
 /* ---- entries ---- */
@@ -217,16 +217,20 @@ static void add_entry(struct wal_scan *scan, const struct proto_field *fields)
     }
 }
 
-/* Returns the index of an entry that the database may lack, or 0 if it has all writes. */
+/*
+ * Returns the index of a log entry that may be missing from etcd's database, or 0 if no write is
+ * missing.
+ */
 static raft_index find_missing(const struct wal_scan *scan)
 {
     if (scan->snapshot_index > scan->database->consistent_index) {
         return scan->database->consistent_index + 1;
     }
     /*
-     * etcd 3.4 does not advance the consistent index for every entry, so the database can contain
-     * entries beyond that index. A graceful shutdown writes all committed entries to the database.
-     * After such a shutdown, report only a write that would certainly have advanced the index.
+     * etcd 3.4 applies some entries without advancing the consistent index, so an entry beyond that
+     * index is not necessarily missing. After a graceful shutdown, the database should have all
+     * committed entries. In that case, count an entry as missing only if applying it would
+     * certainly have advanced the index.
      */
     if (!scan->database->records_every_index && scan->was_closed &&
         scan->last_possible <= scan->commit) {

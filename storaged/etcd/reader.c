@@ -127,7 +127,10 @@ static int open_database(struct reader *reader, struct ms_err *err)
     if (reader->fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open the file");
     }
-    /* A running etcd holds an exclusive lock. The shared lock also keeps etcd from starting. */
+    /*
+     * Take a shared lock on the database file. etcd needs an exclusive lock on that file, so this
+     * call fails if etcd is running, and etcd cannot start while the file is being read.
+     */
     if (flock(reader->fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the file is locked, because etcd is still running; stop etcd first, or "
@@ -218,7 +221,10 @@ static int on_meta(void *ctx, struct etcd_bytes name, struct etcd_bytes value, s
         }
         return raise_to(&meta->applied_term, value, sizeof(uint64_t), err);
     }
-    /* A compaction takes effect when it is scheduled, even if etcd has not finished it. */
+    /*
+     * Use the higher of etcd's scheduled and finished compaction revisions, because a compaction
+     * takes effect as soon as etcd schedules it.
+     */
     if (etcd_bytes_equal(name, ETCD_META_FINISHED_COMPACT) ||
         etcd_bytes_equal(name, ETCD_META_SCHEDULED_COMPACT)) {
         return raise_to(&meta->compact_revision, value, ETCD_REVISION_BYTES, err);
@@ -250,7 +256,10 @@ static int read_metadata(struct reader *reader, struct ms_err *err)
     const struct bolt_reader *bolt = &reader->bolt;
     const struct ms_auth *auth = &reader->auth.state;
     struct ms_store_meta *meta = &reader->info.meta;
-    /* The version comes first, because a later version may encode the other records differently. */
+    /*
+     * Check etcd's storage version first, because a newer etcd may encode the other records
+     * differently.
+     */
     int rc = bolt_reader_scan(bolt, ETCD_BUCKET_META, true, on_version, NULL, err);
 
     if (rc == MS_OK) {
@@ -293,8 +302,9 @@ static int check_wal_owner(const struct reader *reader, uint64_t member_id, stru
 }
 
 /*
- * Checks a database that was taken from a member's directory, and so has no checksum, against that
- * member's WAL for missing writes.
+ * Compares a member's database with that member's WAL, to detect writes that the database lacks.
+ * This check is for a database taken from a member's directory, which unlike a snapshot has no
+ * checksum.
  */
 static int check_member(struct reader *reader, struct ms_err *err)
 {
@@ -408,7 +418,7 @@ static int convert(struct reader *reader, struct ms_err *err)
     }
     /* metastore supports users and roles from its cluster version 2 on. */
     info->cluster_version = MS_CLUSTER_VERSION_2;
-    /* The tombstones at the compact revision are kept, so that a watch can start there. */
+    /* Subtract 1, because a watch can start at the compact revision and needs its deletions. */
     info->compacted_to = MAX(info->meta.compact_revision, 1) - 1;
     reader->summary.meta = info->meta;
     reader->summary.leases = etcd_keys_lease_count(reader->keys);

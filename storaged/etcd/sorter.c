@@ -29,7 +29,10 @@
 /* Size of the buffer through which a run is written or read. */
 #define BUFFER_BYTES 32768
 
-/* A merge needs one buffer for each run, so this limits the buffers to 64 MiB. */
+/*
+ * Maximum number of sorted runs. The merge needs one buffer per run, so it uses at most 64 MiB of
+ * buffers.
+ */
 #define RUNS_MAX 2048
 
 struct sorter {
@@ -46,7 +49,7 @@ struct sorter {
     uint64_t run_start[RUNS_MAX + 1]; /* file offsets; a run ends where the next one starts */
 };
 
-/* The position of a merge in one run. */
+/* Reads one sorted run from the temporary file while the runs are being merged. */
 struct cursor {
     struct ms_heap_node node;
     uint64_t offset; /* file offset of the first byte that is not in the buffer yet */
@@ -262,7 +265,10 @@ static int merge(const struct sorter *sorter, struct ms_heap *heap, sorter_visit
         if (rc != MS_OK) {
             return rc;
         }
-        /* All heap keys are 0, so this call moves the cursor to the place of its new item. */
+        /*
+         * The cursor has a new item, so restore the heap order. The heap key is always 0, because
+         * comes_first() determines the order.
+         */
         ms_heap_set_key(heap, first, 0);
     }
     return MS_OK;

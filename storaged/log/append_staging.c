@@ -64,8 +64,9 @@ static int decode_chunk(struct append_staging *staging)
  * Records the new cluster version in the data directory if an entry raises that version. This keeps
  * older builds from opening the log.
  *
- * The version is recorded before the entry is written to the log. By the time the entry is applied,
- * the log could already contain acknowledged entries that need the new version.
+ * The version is recorded before the entry is written to the log. Waiting until the entry is
+ * applied would be too late: by then, the log could hold later, acknowledged entries that older
+ * builds do not support.
  *
  * A version that this build does not support is not recorded. storaged stops when it tries to apply
  * that entry.

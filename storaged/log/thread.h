@@ -64,10 +64,7 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
-    /*
-     * If true, pause writes. While the Raft log is low on disk space, waits_for_space applies
-     * instead of this field.
-     */
+    /* If true, pause writes even though the log is not low on disk space. */
     bool stalls;
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */
     bool waits_for_space;

@@ -18,8 +18,8 @@ struct log_thread_requests {
     bool has_snapshot;
     struct log_thread_snapshot_done snapshot;
     /*
-     * Conditions under which raftd must pause writes. Unlike the other requests, this field is not
-     * cleared by log_thread_take_requests().
+     * Conditions under which raftd must pause writes. log_thread_take_requests() does not clear
+     * this field.
      */
     struct log_thread_write_stall write_stall;
 };

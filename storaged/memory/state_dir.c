@@ -281,9 +281,9 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
                           available);
     }
     /*
-     * Cap the default memory limit at data_bytes_max, which is derived from the cgroup's limit.
-     * Skip the cap if the state is on disk and --quota-backend-bytes is set, because the kernel can
-     * evict the pages of a file on disk.
+     * Cap the default memory limit at data_bytes_max, so that the state fits within the cgroup's
+     * memory limit. A state on disk may exceed that limit, because the kernel can evict its pages.
+     * It is therefore not capped if --quota-backend-bytes is set.
      */
     if (options->limit_bytes == 0 && options->data_bytes_max != 0 &&
         (dir->fallback_reason == NULL || options->wanted_bytes == 0) &&
@@ -323,9 +323,11 @@ static const char *reason_to_leave_memory(const struct memory_state_dir *dir,
 }
 
 /*
- * Decides whether the state can stay in shared memory. If so, sets a quota on the engine's files,
- * because they count toward the cgroup's memory limit. Otherwise removes the state directory that
- * was just opened in shared memory, and returns MS_ENOSPC.
+ * Keeps the state in shared memory if possible, and limits the size of the engine's files, because
+ * they count toward the cgroup's memory limit.
+ *
+ * If the state cannot stay in shared memory, deletes its files there, sets *unusable_reason and
+ * returns MS_ENOSPC.
  */
 static int settle_in_memory(struct memory_state_dir *dir,
                             const struct memory_state_dir_options *options,
@@ -340,8 +342,8 @@ static int settle_in_memory(struct memory_state_dir *dir,
     }
     dir->quota.max_bytes = options->files_bytes_max;
     /*
-     * The key-value state is now kept in shared memory. Remove any copy that a killed node left in
-     * the data directory.
+     * This run keeps the state in shared memory. A killed node may have left state files in the
+     * fallback directory on disk. They are not needed, so remove them.
      */
     if (ms_memdb_dirs_open_private(AT_FDCWD, dir->fallback_path, &left_fd, NULL) == MS_OK) {
         (void)state_files_clear(left_fd, NULL);
@@ -566,8 +568,9 @@ int memory_state_dir_prepare_move(const struct state_dir *base, struct engine *e
                           base->directory, wanted);
     }
     /*
-     * The move needs disk space for the state, the Raft log and a shutdown checkpoint. storaged
-     * moves the state by writing that checkpoint and restoring from it after a restart.
+     * To move the state, storaged writes a shutdown checkpoint, restarts, and loads the checkpoint.
+     * The disk must have space for both the checkpoint and the moved state, in addition to the Raft
+     * log.
      */
     engine_stats(engine, &stats);
     needed += stats.file_bytes + MEMORY_STATE_DIR_BYTES_MIN;

@@ -34,9 +34,9 @@ struct memory_state_dir_options {
     uint64_t data_id;     /* Id of the node's data directory. */
     uint64_t limit_bytes; /* The --memory-limit option. 0 means half of the free space. */
     /*
-     * The --quota-backend-bytes option, or 0. If shared memory is too small for this quota and the
-     * disk has more space, a new state is created in node_dir. This applies only if limit_bytes is
-     * 0.
+     * The --quota-backend-bytes option, or 0. It helps to choose where a new state is created, and
+     * is ignored if limit_bytes is set. If the quota does not fit in shared memory and the disk has
+     * more space, the state is created in node_dir.
      */
     uint64_t wanted_bytes;
     /*
@@ -47,8 +47,8 @@ struct memory_state_dir_options {
     uint64_t files_bytes_max;
     uint64_t data_bytes_max;
     /*
-     * True if an earlier recovery attempt showed that the state needs more space in tmpfs than
-     * files_bytes_max allows.
+     * True if an earlier recovery attempt found the state too large for tmpfs. The state is then
+     * kept on disk.
      */
     bool exceeds_memory;
     enum ms_worker_end previous_end; /* How the previous storaged process exited. */

@@ -34,9 +34,10 @@ int state_files_owner_text(const struct memory_state_dir_options *options, char 
 int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err);
 
 /*
- * Moves the lock file of an open LMDB environment to the directory in which apid may write, and
- * leaves a symbolic link in its place. epoch_name is the environment's directory within the state
- * directory dir_fd. Does nothing if the file was already moved.
+ * Lets apid write to the lock file of an open LMDB environment. Moves the file to the directory
+ * that is writable for apid, and leaves a symbolic link at the old path. The environment is in the
+ * subdirectory epoch_name of the state directory dir_fd. Does nothing if the file was already
+ * moved.
  */
 int state_files_share_lock(int dir_fd, const char *epoch_name, struct ms_err *err);
 

@@ -8,8 +8,9 @@
 #include "storaged/offline/check.h"
 
 /*
- * Executes a request of the kind MS_OFFLINE_EXTRACT_USERS on the borrowed descriptor fd. Reports
- * whatever cannot be converted as a notice. Returns the errors of etcd_auth_read().
+ * Extracts the users and roles from the etcd snapshot in fd (MS_OFFLINE_EXTRACT_USERS). Does not
+ * close fd. Reports a notice for anything that cannot be converted. Returns the errors of
+ * etcd_auth_read().
  */
 int etcd_users_extract(int fd, const struct check_events *events, struct ms_err *err);
 

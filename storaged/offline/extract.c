@@ -96,8 +96,8 @@ static int read_file(const char *path, const struct snapshot_verify_options *opt
 }
 
 /*
- * Writes a backup that consists of the state stored at `path` and the log entries that this state
- * has not applied yet.
+ * Writes a backup of the state at `path`, including the log entries after the state's applied
+ * index.
  */
 static int write_state(struct extract *extract, const char *path, struct ms_err *err)
 {

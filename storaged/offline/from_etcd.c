@@ -1,5 +1,6 @@
 /*
- * Connects the reader of etcd's files to the offline helper's output file and findings.
+ * Runs the reader of etcd's files for the offline helper. Writes the converted data to the helper's
+ * output file, and reports the reader's warnings and progress.
  */
 #include "storaged/offline/from_etcd.h"
 

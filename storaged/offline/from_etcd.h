@@ -10,9 +10,9 @@
 #include "storaged/offline/check.h"
 
 /*
- * Executes a request of the kind MS_OFFLINE_READ_ETCD. Writes the backup to fd, which is borrowed,
- * unless fd is -1. Reports each warning as a notice, and a description of the data as a final
- * finding. Returns the errors of etcd_reader_run().
+ * Executes a request of the kind MS_OFFLINE_READ_ETCD. If fd is not -1, writes the backup to it. fd
+ * is borrowed. Reports each warning as a notice, and a description of the data as a final finding.
+ * Returns the errors of etcd_reader_run().
  */
 int from_etcd_run(const struct ms_offline_request *request, int fd,
                   const struct check_events *events, struct etcd_summary *out, struct ms_err *err);

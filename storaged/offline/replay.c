@@ -40,10 +40,7 @@ struct replay {
      */
     struct engine_sink next;
     uint64_t created_ms; /* Creation time of the backup. */
-    /*
-     * The last revision that keeps its number in the exported state. Each later revision is
-     * increased by `shift`.
-     */
+    /* Revisions up to this one are exported unchanged. Later ones have `shift` added to them. */
     uint64_t last_stable_revision;
     /*
      * Amount added to the revisions after last_stable_revision. It is 0 until replay_finish() is
@@ -130,9 +127,8 @@ static int apply_one(struct replay *replay, const struct log_entry *logged, stru
     engine_meta(replay->engine, &after);
     if (entry.len_bytes == 0 && after.revision != before.revision) {
         /*
-         * The cluster that was backed up had itself been restored at this entry. (An empty entry
-         * changes the revision only if it is the first entry after a restore.) The export must not
-         * renumber the revisions up to this one.
+         * An empty entry that changes the revision marks an earlier restore of the backed-up
+         * cluster. The revisions up to that restore must keep their numbers in the export.
          */
         replay->last_stable_revision = after.revision;
     }

@@ -5,9 +5,9 @@
  * First, the entries are applied in a temporary engine. Each entry must get the same revision as in
  * the old cluster, because a transaction condition can refer to the revision of an earlier entry.
  *
- * Some of the entries may never have been committed, so the old cluster may have used their
- * revisions for other writes. The second step, replay_export(), therefore shifts these revisions
- * into an unused range, keeping their order (storaged/apply/revision_bump.h).
+ * The old cluster may never have committed some of these entries, and may have given their
+ * revisions to other writes. To avoid reusing a revision, the second step, replay_export(), moves
+ * the replayed revisions, in order, into an unused range (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
  * backup.
@@ -21,10 +21,11 @@
 struct replay;
 
 /*
- * Creates a temporary engine in `directory`, which needs disk space for the whole state. Sets
- * *state to a sink for the backup's content. The sink is valid until the next call to a replay_*()
- * function. This function and the functions declared below can fail with MS_ENOSPC, MS_EIO or
- * MS_ENOMEM.
+ * Creates a temporary engine in `directory`, which must have space for the whole state. Sets *state
+ * to a sink that loads the backup's state into that engine. The sink is valid until the next call
+ * to a replay_*() function.
+ *
+ * This function and those below can fail with MS_ENOSPC, MS_EIO or MS_ENOMEM.
  */
 int replay_create(const char *directory, struct replay **out, struct engine_sink *state,
                   struct ms_err *err);

@@ -79,9 +79,9 @@ int quarantine_set_copy(const struct ms_config *config, bool is_copy, struct ms_
 bool quarantine_fits_log(struct log_store *log, raft_index index, raft_term term);
 
 /*
- * Creates or empties NODE_DIR_DIVERGED. When this member's state differs from that of the other
- * members, a copy of it is saved in that directory. Only the latest copy is kept. May be called
- * from any thread. Returns MS_ENOSPC or MS_EIO on failure.
+ * Prepares the directory NODE_DIR_DIVERGED for a new copy of this member's diverged state: creates
+ * the directory, or deletes the previous copy from it. May be called from any thread. Returns
+ * MS_ENOSPC or MS_EIO on failure.
  */
 int quarantine_discard_kept(const struct ms_config *config, struct ms_err *err);
 

@@ -38,8 +38,8 @@ struct rocks_count_index {
 };
 
 /*
- * Makes the index one bucket with the keys of the store that `meta` describes. The index must be
- * zeroed or initialized. Returns MS_OK or MS_ENOMEM.
+ * Resets the index to a single bucket that covers all keys. The bucket's key count and revision are
+ * taken from `meta`. *index must be zeroed or hold a valid index. Returns MS_OK or MS_ENOMEM.
  */
 int rocks_count_index_reset(struct rocks_count_index *index, const struct ms_store_meta *meta);
 

@@ -17,7 +17,7 @@ uint64_t rocks_library_background_errors(struct rocks *db)
 {
     uint64_t count = 0;
 
-    /* RocksDB counts all such errors in the default column family. */
+    /* The default column family's counter covers the whole database. */
     (void)db->lib.property_int_cf(db->db, db->default_cf, "rocksdb.background-errors", &count);
     return count;
 }

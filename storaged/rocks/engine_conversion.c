@@ -25,22 +25,21 @@
 #define STORED_DONE     1
 
 /*
- * Maximum number of bytes that the conversion of large values examines between two ticks. The limit
- * leaves most of the time for client requests.
+ * Maximum number of bytes scanned per tick in search of large values to move. The limit keeps this
+ * background work from slowing down client requests much.
  */
 #define TICK_BYTES (UINT64_C(32) << 20)
 
-/* Amount of data that one step examines for each unit of its budget. */
+/* A conversion step is given a work budget. It examines this many bytes per unit of budget. */
 #define BUDGET_UNIT_BYTES 4096
 
 /* Fixed cost of examining one row, expressed in bytes and added to the row's size. */
 #define ROW_BYTES 64
 
 /*
- * The conversion of large values rewrites rows, and the old rows still occupy disk space. A manual
- * compaction starts when the old rows total RECLAIM_BYTES. After the conversion's scan has ended,
- * or when disk space is low, the threshold is RECLAIM_BYTES_MIN instead. Smaller amounts are left
- * to RocksDB's automatic compactions.
+ * Converting large values leaves obsolete rows on disk. A manual compaction removes these rows once
+ * they total RECLAIM_BYTES. The threshold drops to RECLAIM_BYTES_MIN when the conversion has
+ * scanned all rows, or when disk space is low.
  */
 #define RECLAIM_BYTES     (UINT64_C(1) << 30)
 #define RECLAIM_BYTES_MIN (UINT64_C(8) << 20)
@@ -131,7 +130,7 @@ int rocks_engine_tick_conversion(struct rocks_engine *engine, struct ms_err *err
 {
     struct rocks_conversion *conversion = &engine->conversion;
     const uint64_t needed_bytes = engine->reserve_bytes + engine->scratch_bytes;
-    /* The conversion must not make the store full, which would reject the writes of clients. */
+    /* Leave spare disk space, because client writes are rejected once the store is full. */
     const bool has_space = engine->free_bytes >= needed_bytes + 4 * TICK_BYTES;
     const bool is_scanned = conversion->stage == ROCKS_CONVERSION_SCANNED;
 

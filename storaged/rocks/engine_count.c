@@ -99,7 +99,10 @@ static int split_bucket(struct rocks_engine *engine, struct ms_err *err)
 
 int rocks_engine_count_step(struct rocks_engine *engine, struct ms_err *err)
 {
-    /* The bucket may have lost keys since it was selected. */
+    /*
+     * Check the size again, because deletes may have shrunk the bucket since it was chosen for
+     * splitting.
+     */
     const bool is_large =
         engine->counts.buckets[engine->split_at]->keys > 2 * ROCKS_COUNT_BUCKET_KEYS;
     const int rc = is_large ? split_bucket(engine, err) : MS_OK;

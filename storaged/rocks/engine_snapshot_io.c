@@ -82,7 +82,10 @@ struct key_revs {
     size_t key_bytes;
     size_t prefix_bytes;
     uint8_t prefix[ROCKS_LAYOUT_KEY_BYTES_MAX];
-    /* Number of revisions seen. Only the newest ENGINE_REVS_MAX are stored, newest first. */
+    /*
+     * Number of revisions seen. It can exceed the capacity of `revs`, which holds the newest
+     * revisions, newest first.
+     */
     size_t count;
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
@@ -346,9 +349,9 @@ static int install_record(void *ctx, const uint8_t *name, size_t name_bytes, con
         return install_write(engine, err);
     }
     /*
-     * This record sets the cluster version, which decides whether large values are stored
-     * separately. Write it now, so that it takes effect before any value is installed. A snapshot
-     * lists its records before its changes, so no value will need conversion.
+     * Write the cluster version record now, because the version determines the storage format of
+     * large values. The snapshot's values all come after this record, so they are written in the
+     * right format from the start.
      */
     rc = rocks_engine_write_batch(engine, err);
     if (rc == MS_OK) {

@@ -30,9 +30,9 @@
 #define NAME_BYTES   (PREFIX_BYTES + sizeof(uint64_t))
 
 /*
- * Constants for estimating the memory that a batch needs if it is written in one piece. Each key
- * and value is held COPIES times, counting the write batch, the batch index and the memtables. Each
- * operation adds OPERATION_BYTES of overhead.
+ * Estimated memory cost of a batch that is not split into parts. The write batch, the batch index
+ * and the memtables together hold COPIES copies of each key and value. Each operation costs another
+ * OPERATION_BYTES.
  */
 #define COPIES          6
 #define OPERATION_BYTES 200
@@ -41,9 +41,8 @@ bool rocks_engine_needs_staging(const struct rocks_engine *engine,
                                 const struct engine_batch_size *size)
 {
     /*
-     * Never split a batch into parts if the disk is read-only (in_overlay). Splitting saves memory
-     * only if the parts can be flushed to disk. On a read-only disk, the parts would stay in
-     * memory, so splitting would increase memory use.
+     * Do not split the batch if the disk is read-only (in_overlay). The parts could not be flushed
+     * to disk, so they would use more memory than the unsplit batch.
      */
     return size->touches_keys_once && !engine->in_overlay &&
            COPIES * size->bytes + OPERATION_BYTES * size->operations > engine->batch_bytes_max;
@@ -56,8 +55,8 @@ static void part_name(uint64_t number, uint8_t dst[NAME_BYTES])
 }
 
 /*
- * Saves the pending RocksDB write batch, without executing it, as the next part of a large batch.
- * Then frees the memory of the saved changes.
+ * Saves the changes in engine->batch as the next part (step 1 at the top of this file), and clears
+ * engine->batch to free memory. The changes do not take effect yet.
  */
 static int store_part(struct rocks_engine *engine, struct ms_err *err)
 {
@@ -137,8 +136,8 @@ int rocks_engine_resolve_parts(struct rocks_engine *engine, struct ms_err *err)
                              sizeof(end));
     engine->meta.is_publishing = false;
     /*
-     * This write deletes the saved parts of the large batch (see the top of this file). The next
-     * flush frees their disk space, because it also compacts the meta column family.
+     * Delete the saved parts from the meta column family. Their disk space is freed by the next
+     * rocks_flush(), which compacts that column family.
      */
     return rocks_engine_write_batch(engine, err);
 }

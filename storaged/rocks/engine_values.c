@@ -51,8 +51,8 @@ int rocks_engine_load_value(struct rocks_engine *engine, struct ms_kv *kv, bool 
     rocks_value_release(engine->db, value);
     rocks_layout_history_key(kv->mod_revision, kv->sub, rev);
     /*
-     * In a scan, bypass the block cache for a value that fills a whole block. A block with smaller
-     * values is cached, because the scan may need its other values next.
+     * A scan does not cache a value that fills a whole block, because it will not read that block
+     * again. Smaller values share a block, which is worth caching for the values that follow.
      */
     rc = in_scan && kv->value_bytes >= ROCKS_BLOCK_BYTES
              ? rocks_get_uncached(engine->db, &key, value, err)

@@ -101,8 +101,8 @@ struct rocks_layout_meta {
     uint64_t compacted_to;
     bool complete;
     /*
-     * True if this commit may be only partly written. This happens if it was too large for one
-     * RocksDB write and was split into parts (see engine_staging.c).
+     * True while a large commit is being written in several parts, some of which may not have taken
+     * effect yet (see engine_staging.c).
      */
     bool is_publishing;
 };
@@ -181,8 +181,8 @@ static inline bool rocks_layout_is_separated(const struct ms_kv *kv)
 
 /*
  * Decodes a value of the versions column family. The key and mod revision of *out are not filled
- * in. If the user value is separated, out->value is NULL and out->value_bytes is its length.
- * Returns MS_ECORRUPT if the value is malformed.
+ * in. If the user value is stored in the values column family, out->value is NULL, but
+ * out->value_bytes is still set. Returns MS_ECORRUPT if the value is malformed.
  */
 int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *out,
                                 bool *tombstone);
@@ -194,7 +194,7 @@ int rocks_layout_decode_version(const uint8_t *src, size_t bytes, struct ms_kv *
 struct rocks_layout_prev {
     bool tombstone;
     bool is_known; /* False if the previous version is unknown. `revision` and `sub` are then 0. */
-    bool is_small; /* True if the previous version is known to have no separated value. */
+    bool is_small; /* True if the previous version's value is known to be stored inline. */
     uint64_t revision; /* Revision of the key's previous version, or 0 if there was none. */
     uint32_t sub;
 };

@@ -1,9 +1,9 @@
 /*
- * Read-only overlay: a writable directory of symbolic links to the files of a database on a
- * read-only disk.
+ * Read-only overlay: lets RocksDB open a database on a read-only disk for in-memory writes.
  *
- * RocksDB accepts writes, even to memtables, only if it can create a few small files when the
- * database is opened. The overlay provides a place for those files.
+ * RocksDB must create a few small files when it opens a database for writing, even if the writes
+ * never leave the memtables. The overlay is a writable directory for those new files, with symbolic
+ * links to the database's existing files.
  */
 #ifndef METASTORE_STORAGED_ROCKS_READONLY_OVERLAY_H
 #define METASTORE_STORAGED_ROCKS_READONLY_OVERLAY_H
@@ -18,7 +18,8 @@ struct rocks_overlay {
 };
 
 /*
- * Creates an overlay of options->directory inside options->overlay_dir. On failure, returns MS_EIO
+ * Creates the overlay, a writable directory of symbolic links to the database files in
+ * options->directory. The overlay is placed inside options->overlay_dir. On failure, returns MS_EIO
  * and leaves no files.
  */
 int rocks_overlay_init(struct rocks_overlay *overlay, const struct rocks_options *options,

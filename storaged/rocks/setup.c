@@ -17,8 +17,8 @@
 #include "storaged/rocks/state_dir.h"
 
 /*
- * The disk space reserve is normally at least as large as this many RocksDB write buffers. The
- * number allows two buffers for each of the two large column families.
+ * Normal minimum of the disk space reserve, measured in RocksDB write buffers: two for each of the
+ * two large column families.
  */
 #define RESERVE_BUFFERS 4
 
@@ -62,9 +62,8 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     ms_log(MS_LOG_ERROR, "the disk is read-only; this node will reject writes",
            MS_F_STR("dir", directory));
     /*
-     * MS_EUNAVAILABLE means that the log ends with a torn write, which cannot be truncated on a
-     * read-only disk. Report MS_EIO instead, because opening the log can succeed once the disk is
-     * writable again.
+     * MS_EUNAVAILABLE means that the log ends with a torn write. The write could be truncated if
+     * the disk were writable, so report this as a disk problem (MS_EIO).
      */
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }

@@ -110,8 +110,8 @@ static bool begins_write(const struct log_bytes *log, size_t at)
 }
 
 /*
- * Returns true if another write begins in the rest of the block, after offset `at`. A write begins
- * with a valid record that is its first or only record.
+ * Returns true if a write begins after offset `at` in the same block, that is, if there is a valid
+ * record of type RECORD_FULL or RECORD_FIRST.
  */
 static bool begins_in_block(const struct log_bytes *log, size_t at)
 {

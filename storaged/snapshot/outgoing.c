@@ -183,8 +183,8 @@ bool snapshot_outgoing_ensure_verified(struct snapshot_outgoing *out,
     }
     if (snapshot_files_read(out->files, file, &fd, &err) != MS_OK) {
         /*
-         * Return true although the file cannot be opened and verified, so that the caller stops
-         * waiting. The caller then fails to open the file too, and reports that error.
+         * The file cannot be opened, so there is no verification to wait for. Let the caller
+         * continue. It will fail to open the file too, and report the error.
          */
         return true;
     }

@@ -97,9 +97,9 @@ bool snapshot_outgoing_needs_snapshot(const struct snapshot_outgoing *out, raft_
 void snapshot_outgoing_on_created(struct snapshot_outgoing *out);
 
 /*
- * Forbids or allows sending snapshots to followers. While sending is forbidden, new and waiting
- * transfers are rejected. A transfer that is in progress when sending is forbidden fails at its
- * next read, even if sending is allowed again before that read.
+ * Forbids or allows sending snapshots to followers. Forbidding rejects new and waiting transfers.
+ * It also aborts running transfers: each fails at its next read, even if sending has been allowed
+ * again by then.
  */
 void snapshot_outgoing_forbid(struct snapshot_outgoing *out, bool is_forbidden);
 

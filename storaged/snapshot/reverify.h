@@ -35,8 +35,8 @@ void snapshot_reverify_start(struct snapshot_reverify *reverify, const struct sn
                              int fd);
 
 /*
- * Returns true if this snapshot has passed verification. Each verification yields true only once,
- * because the file could become corrupt before its next use.
+ * Returns true if this snapshot has passed verification. The call consumes that result. The file
+ * could become corrupt later, so it must be verified again before its next use.
  */
 bool snapshot_reverify_take_valid(struct snapshot_reverify *reverify,
                                   const struct snapshot_file *file);

@@ -226,9 +226,8 @@ static raft_index lowest_after(const struct wal_index *directory, uint32_t block
         }
     }
     /*
-     * `locations` omits the batches whose entries were all overwritten, but that does not change
-     * the result. Each omitted batch was overwritten by a later batch that starts at the same or a
-     * lower log index.
+     * `locations` omits batches whose entries were all overwritten. Such a batch cannot lower the
+     * result, because the later batch that overwrote it starts at the same or a lower log index.
      */
     return low < directory->location_count ? directory->locations[low].lowest : UINT64_MAX;
 }

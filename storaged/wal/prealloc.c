@@ -139,9 +139,8 @@ struct prealloc_task {
  * Checks that enough disk space is free for other files, such as snapshots, and for a new segment
  * if the task needs one.
  *
- * If space is short, frees some by deleting the old segment files that were waiting to be reused.
- * One of those files is spared if the task needs a new segment. Returns MS_ENOSPC if space is still
- * short.
+ * If space is short, deletes old segment files that were kept for reuse. If the task needs a
+ * segment, one such file is left to become that segment. Returns MS_ENOSPC if space is still short.
  */
 static int prealloc_ensure_reserve(struct wal_prealloc *prealloc, const struct prealloc_task *task,
                                    struct ms_err *err)

@@ -38,8 +38,8 @@ struct wal_prealloc_options {
     uint64_t next_sequence; /* Sequence number of the first segment to create. */
     uint64_t oldest;        /* Lowest sequence number of any segment on disk. */
     /*
-     * Unused segments found at startup. Their sequence numbers are ascending and below
-     * next_sequence. The array is copied.
+     * Unused segments found at startup, sorted by ascending sequence number. Every sequence number
+     * must be less than next_sequence. The array is copied.
      */
     const struct wal_header *ready;
     size_t ready_count; /* Number of elements in `ready`, at most WAL_PREALLOC_READY_MAX. */

@@ -127,7 +127,10 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
      */
     (void)posix_fadvise(fd, 0, WAL_BATCHES_AT, POSIX_FADV_DONTNEED);
     rc = wal_window_init(&window, fd, &inner);
-    /* Read only the first blocks of each segment, because there may be many segment files. */
+    /*
+     * Limit each read to the blocks that hold the header and the checkpoint record. Reading more
+     * would slow down the listing of many segment files.
+     */
     window.chunk_bytes = WAL_BATCHES_AT;
     if (rc == MS_OK) {
         rc = wal_window_get(&window, 0, WAL_BLOCK_BYTES, &block, &inner);

@@ -277,8 +277,8 @@ static json_t *event_to_json(const struct v3_node_event *event)
                                      json_string(printable(texts[i].value, text))) != 0;
     }
     /*
-     * Write a number above INT64_MAX as a string, because jansson's integers are signed. The member
-     * id in an alarm can be that large.
+     * jansson's integers are signed, so numbers above INT64_MAX, such as some member ids, are
+     * written as strings.
      */
     for (size_t i = 0; !failed && i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const uint64_t value = numbers[i].value;

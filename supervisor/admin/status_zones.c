@@ -21,7 +21,10 @@ bool status_zones_are_used(const struct v3_cluster_status_response *cluster)
     return false;
 }
 
-/* Returns a name that is safe for a terminal and for JSON, because it may come from the network. */
+/*
+ * Returns the zone's name, or "?" if the name is invalid. The name may come from the network, so it
+ * must be validated before it is written to a terminal or as JSON.
+ */
 static struct v3_span name_of(const struct v3_zone_health *zone)
 {
     return zone->name.len_bytes > 0 &&

@@ -2,7 +2,8 @@
  * Appends lines to the audit log's file, which can be a regular file, a FIFO or a device.
  *
  * These functions can block on a slow disk, so the event loop must not call them while the node is
- * running. A FIFO blocks them only briefly, unless it is standard output or standard error.
+ * running. A full FIFO causes only a short wait, because it is opened in non-blocking mode.
+ * Standard output and standard error keep their own mode, so they can block indefinitely.
  */
 #ifndef METASTORE_SUPERVISOR_AUDIT_FILE_H
 #define METASTORE_SUPERVISOR_AUDIT_FILE_H

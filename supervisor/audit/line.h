@@ -21,8 +21,8 @@ struct audit_line_header {
 };
 
 /*
- * Writes the line to dst and returns its length. Returns 0 if the line would be too long. The
- * record of a real request never has enough fields for that.
+ * Formats the record as one audit log line in dst, and returns the line's length. Returns 0 if the
+ * line does not fit in dst, which never happens for the record of a real request.
  */
 size_t audit_line_format(const struct audit_line_header *header,
                          const struct ms_audit_record *record,

@@ -25,7 +25,10 @@
 /* Maximum number of bytes read from one worker in one event loop iteration. */
 #define INPUT_BYTES ((size_t)64 << 10)
 
-/* Maximum number of reads after a worker has exited. This is far more than a socket can hold. */
+/*
+ * Maximum number of reads to drain the socket of a worker that has exited. Even a full socket needs
+ * far fewer reads.
+ */
 #define FINAL_READS_MAX 256
 
 #define STOP_TIMEOUT_MS     2000
@@ -86,7 +89,10 @@ static void run_job(void *ctx)
     struct buffer *lines = job->lines;
     size_t done_bytes;
 
-    /* The event loop reports the errors of these calls; see finish_job(). */
+    /*
+     * Each call stores its error in the job. finish_job() later reports those errors on the event
+     * loop.
+     */
     if (job->must_reopen) {
         (void)audit_file_sync(&job->file, &job->sync_err);
         (void)audit_file_open(&job->file, job->path, &job->open_err);
@@ -131,7 +137,10 @@ static uint64_t discard(struct buffer *buffer)
     return count;
 }
 
-/* Starts a job if there is work, unless one is running. */
+/*
+ * Starts a background job if the audit log must be written to, reopened or synced. Does nothing
+ * while another job is running.
+ */
 static void start_job(struct audit_log *log, bool must_sync)
 {
     struct job *job = &log->job;

@@ -43,8 +43,9 @@ void audit_log_reopen(struct audit_log *log);
 int audit_log_connect(struct audit_log *log, struct worker *worker, struct ms_err *err);
 
 /*
- * Reads the last records of a worker that has exited, and closes its socket. `cause` is NULL if the
- * worker exited normally. Otherwise, a line records that some of its records may be missing.
+ * Reads the last audit records of a worker that has exited, and closes the worker's socket. Pass
+ * NULL as `cause` after a normal exit. Otherwise the audit log gets a line that warns that records
+ * from this worker may be missing.
  */
 void audit_log_disconnect(struct audit_log *log, const struct worker *worker, const char *cause);
 

@@ -67,8 +67,8 @@ int backup_encoder_init(struct backup_encoder *encoder, const struct ms_cluster_
 uint64_t backup_encoder_size_bytes(const struct backup_encoder *encoder, uint64_t plain_bytes);
 
 /*
- * Adds input. The last byte is always held back, so the output is never a complete backup before
- * backup_encoder_finish().
+ * Adds data to the backup. The last byte is not written until backup_encoder_finish(), so that
+ * unfinished output cannot be mistaken for a complete backup.
  */
 int backup_encoder_write(struct backup_encoder *encoder, const uint8_t *data, size_t len_bytes,
                          struct ms_err *err);

@@ -115,8 +115,8 @@ int backup_series_find_newest(const char *dir, const char *source, struct backup
 }
 
 /*
- * Advances to the next backup that is in the same series as `newest`, is older, and does not have a
- * higher revision.
+ * Finds the next backup in `dir` that precedes `newest` in the same series, and sets *sequence to
+ * its sequence number. Skips backups with a higher revision than `newest`.
  */
 static bool next_older(struct ms_dir *dir, const struct backup_name *newest, uint64_t *sequence)
 {

@@ -51,17 +51,18 @@ int backup_series_find_newest(const char *dir, const char *source, struct backup
  * positive. *deleted receives the number of deleted backups. If a deletion fails, the function
  * continues, and returns MS_EIO at the end.
  *
- * Only backups that are older than `newest` are deleted. A backup with a higher revision than
- * `newest` is always kept, because the cluster may have lost its data since that backup.
+ * Only backups that are older than `newest` are deleted. An older backup is still kept if its
+ * revision is higher than that of `newest`. The cluster's revision has then gone backward, so that
+ * backup may hold data that the cluster has lost.
  */
 int backup_series_prune(const char *dir, const struct backup_name *newest, uint64_t keep,
                         uint64_t *deleted, struct ms_err *err);
 
 /*
  * Removes the temporary files (supervisor/admin/backup_file.h) of backups whose writer was killed.
- * A live writer holds a lock on its file, but a lock taken on another machine may not be visible
- * here. Files of writers other than `source` are therefore removed only after a day. Errors are
- * ignored, because the next backup tries again.
+ * A running writer keeps its file locked. A file whose name does not have `source` as its source
+ * may come from another machine, whose locks may not be visible here. Such a file is therefore
+ * removed only after a day. Errors are ignored, because the next backup tries again.
  */
 void backup_series_remove_partial(const char *dir, const char *source);
 

@@ -27,7 +27,7 @@ struct merge {
     size_t source_count;
     struct ms_event_list *lists[SOURCES_MAX];
     struct client *clients[MS_STATUS_MEMBERS_MAX];
-    json_t *unreachable; /* NULL unless the events come from endpoints */
+    json_t *unreachable; /* endpoints that failed; NULL if no endpoints are queried */
 };
 
 static int parse_filter(const struct arguments *arguments, struct ms_event_filter *out,
@@ -232,7 +232,10 @@ static int make_line(const struct arguments *arguments, char line[static ADMIN_L
             return ms_err_set(err, MS_EUSAGE, 0, "the value of %s is too long", flag);
         }
         used += (size_t)snprintf(line + used, ADMIN_LINE_BYTES_MAX - used, " %s %s", flag, value);
-        /* A space separates words in this protocol, so write T between a date and a time. */
+        /*
+         * If the value is a date and a time, replace the space between them with 'T'. The node
+         * would otherwise split the value into two words.
+         */
         space = strchr(line + used - strlen(value), ' ');
         if (space != NULL) {
             *space = 'T';
@@ -282,7 +285,10 @@ int ctl_events_local(const struct arguments *arguments)
 
 /* ---- the client API ---- */
 
-/* Adds the events of one endpoint, through a client of its own that never fails over. */
+/*
+ * Fetches the events of one endpoint and adds them to `merge`. Initializes `client` for that
+ * endpoint alone, so that the request cannot fail over to another member.
+ */
 static int add_endpoint(struct merge *merge, const struct client_options *options,
                         struct client *client, struct ms_err *err)
 {

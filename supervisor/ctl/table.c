@@ -18,8 +18,8 @@
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
 
 /*
- * Defines the table row of an admin command. The row ignores `min` and `max` and accepts any number
- * of arguments, because the node validates the arguments.
+ * Defines the table row of an admin command. The node checks the number of arguments, so the row
+ * accepts any number and ignores the limits `min` and `max`.
  */
 #define ADMIN_COMMAND(name, subcommand, min, max, usage, help, function)           \
     {{name, subcommand, 0, ANY, usage, .options = OPTIONS_NODE | OPTION(LEARNER)}, \

@@ -90,7 +90,9 @@ static pid_t read_holder(int fd)
     return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Locks the data directory. Workers inherit *out_fd, so that descriptor is read-only if possible.
+/*
+ * Locks the data directory, and sets *out_fd to the lock file. The file is opened read-only where
+ * possible, so that the workers, which inherit the descriptor, cannot write to it.
  */
 static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_err *err)
 {
@@ -108,7 +110,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
         goto out;
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 &&
-        /* NFS grants an exclusive lock only on a writable descriptor. */
+        /* On NFS, locking a read-only descriptor fails with EBADF. Retry with write_fd. */
         (errno != EBADF || dup3(write_fd, fd, O_CLOEXEC) < 0 ||
          flock(fd, LOCK_EX | LOCK_NB) != 0)) {
         if (errno != EWOULDBLOCK) {

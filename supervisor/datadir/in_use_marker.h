@@ -61,8 +61,8 @@ void in_use_marker_init(struct in_use_marker *marker, uv_loop_t *loop, struct da
 void in_use_marker_write(struct in_use_marker *marker);
 
 /*
- * Finishes writing the in-use marker at shutdown. Call this after the event loop has stopped. Pass
- * true for `due` if the node has applied log entries, which is what the marker records.
+ * Finishes writing the in-use marker at shutdown. Call this after the event loop has stopped. Set
+ * `due` if the node has applied log entries and therefore needs the marker.
  *
  * Waits for any background write. If `due` is set and the marker is still missing, writes it
  * synchronously and logs any failure.

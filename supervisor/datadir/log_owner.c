@@ -25,7 +25,7 @@
 struct directory_id {
     char line[ID_BYTES]; /* the first line of an owner file, with its newline */
     bool has_birth_time;
-    uint64_t device; /* never stored, because a reboot can change it */
+    uint64_t device; /* not written to the owner file, because a reboot can change it */
 };
 
 static bool identify(const char *path, struct directory_id *out)
@@ -59,23 +59,25 @@ static bool is_owner(const char *record, const struct directory_id *self, const 
         return true;
     }
     /*
-     * The directory may have been renamed. Without a creation time, this cannot be verified,
-     * because another file system can have the same inode number.
+     * The path differs from the recorded one. Accept that as a rename only if the creation time is
+     * known. The inode number alone could also match a directory on another file system.
      */
     if (!self->has_birth_time) {
         return false;
     }
     /*
-     * Reject a file system snapshot of the owner. A snapshot has the same inode number and creation
-     * time as the directory at the recorded path, but is on a different device.
+     * If the recorded path still holds a directory with the same inode number and creation time,
+     * but on another device, this is not a rename. One directory is a file system snapshot of the
+     * other, so return false.
      */
     return !identify(path, &other) || strcmp(other.line, self->line) != 0 ||
            other.device == self->device;
 }
 
 /*
- * Fails if the owner file `fd` names another directory than node_dir. Otherwise stores the content
- * that the file should have in `update`, or "" if the file already has that content.
+ * Returns MS_EBUSY if the owner file `fd` shows that the log belongs to a directory other than
+ * node_dir. On success, sets `update` to the text to write to the owner file, or to "" if the file
+ * is up to date.
  */
 static int compare(int fd, const char *owner_path, const char *node_dir,
                    char update[static RECORD_BYTES], struct ms_err *err)
@@ -131,8 +133,8 @@ static int lock_log(const char *log_dir, int *lock_fd, struct ms_err *err)
 }
 
 /*
- * Overwrites the owner file in place. This is crash-safe, because the file's first line never
- * changes.
+ * Overwrites the owner file in place. The first line, which identifies the owning directory, never
+ * changes, so a crash during the write cannot corrupt that line.
  */
 static int write_record(int fd, const char *owner_path, const char *record, struct ms_err *err)
 {
@@ -154,7 +156,7 @@ int log_owner_claim(const char *log_dir, const char *node_dir, int *lock_fd, str
     *lock_fd = -1;
     (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    /* The lock on the file decides between two nodes that claim the log at the same time. */
+    /* Lock the file, so that two nodes cannot both claim the log at the same time. */
     rc = fd < 0 || flock(fd, LOCK_EX) != 0 ? ms_err_set(err, MS_EIO, errno, "cannot open %s", path)
                                            : compare(fd, path, node_dir, update, err);
     if (rc == MS_OK) {

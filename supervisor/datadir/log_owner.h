@@ -3,9 +3,10 @@
  * the log. A copy has the same data id and the same symbolic link to the log.
  *
  * The log directory metastore-DATA_ID has an owner file next to it, metastore-DATA_ID.owner. The
- * first line holds the inode number and the creation time of the data directory. A copy has other
- * values, whereas a rename, a bind mount and a reboot keep them. The second line is the path at
- * which the data directory was last used. If the file is missing or empty, the log has no owner.
+ * first line holds the inode number and the creation time of the data directory. These two values
+ * differ in a copy of the directory, but do not change with a rename, a bind mount or a reboot. The
+ * second line is the path at which the data directory was last used. If the file is missing or
+ * empty, the log has no owner.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_LOG_OWNER_H
 #define METASTORE_SUPERVISOR_DATADIR_LOG_OWNER_H
@@ -34,7 +35,10 @@ int log_owner_claim(const char *log_dir, const char *node_dir, int *lock_fd, str
  */
 int log_owner_check(const char *node_dir, struct ms_err *err);
 
-/* Returns true if log_dir is a log whose owner was last used at the path of node_dir. */
+/*
+ * Returns true if the data directory path recorded in log_dir's owner file is the real path of
+ * node_dir.
+ */
 bool log_owner_has_path(const char *log_dir, const char *node_dir);
 
 /* Deletes log_dir and its owner file. The caller must own the log. Returns MS_EIO on failure. */

@@ -25,7 +25,10 @@
 #define TEXT_BYTES      24
 #define ENTRY_BYTES     (MS_CONFIG_PATH_BYTES + 64)
 
-/* An operator may have made these directories mount points, or links to another disk. */
+/*
+ * The subdirectories that hold the node's data. Each may be a mount point or a symbolic link to
+ * another disk.
+ */
 static const char *const movable[] = {MS_NODE_DIR_WAL, MS_NODE_DIR_ROCKS_LOG, MS_NODE_DIR_SNAPSHOTS,
                                       MS_NODE_DIR_ROCKS_STATE};
 
@@ -83,9 +86,9 @@ int removal_clear(const struct ms_config *config, struct ms_err *err)
 }
 
 /*
- * Returns true if the current directory entry may be storaged's data. That includes all files, and
- * the subdirectories described in storaged/engine/state_epochs.h. Other subdirectories, such as
- * lost+found, are not the node's data.
+ * Returns true if the entry dir->name may hold storaged's data: it is either a file, or one of the
+ * subdirectories described in storaged/engine/state_epochs.h. Returns false for other
+ * subdirectories, such as lost+found.
  */
 static bool is_data(const struct ms_dir *dir)
 {
@@ -110,7 +113,10 @@ bool removal_finds_data(const struct datadir *datadir)
     return has_data;
 }
 
-/* Durably deletes the data in the directory that `path` leads to. Follows no link below it. */
+/*
+ * Durably deletes the data in the directory `path`. `path` itself may be a symbolic link, but links
+ * inside the directory are not followed.
+ */
 static int empty_directory(const char *path, struct ms_err *err)
 {
     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
@@ -135,8 +141,8 @@ static int empty_directory(const char *path, struct ms_err *err)
 }
 
 /*
- * Returns true if the directory `path` is below `root`, or if `path` cannot be resolved. `root`
- * must be a real path.
+ * Returns true if the directory `path` is inside `root`, which must be a real path. To be safe, a
+ * path that cannot be resolved counts as inside.
  */
 static bool is_below(const char *path, const char *root)
 {
@@ -147,9 +153,9 @@ static bool is_below(const char *path, const char *root)
 }
 
 /*
- * Returns true if resolving the symbolic link `path` may pass through another link that storaged
- * created. storaged can create links in subdirectories of the data directory, but not in the data
- * directory itself.
+ * Returns true if storaged could have changed where the symbolic link `path` leads. That is the
+ * case if the link's target passes through a second link in a subdirectory of the data directory.
+ * storaged can create links in those subdirectories, but not directly in the data directory.
  */
 static bool may_be_redirected(const char *path, const char *node_dir)
 {
@@ -202,7 +208,10 @@ static int discard_directory(const struct ms_config *config, const char *name, s
     if (log_owner_resolve(path, log_dir)) {
         const int rc = directories_remove(path, err);
 
-        /* Only the link at the log's usual place is known to lead to this node's own log. */
+        /*
+         * Delete the link's target only if the link is this node's Raft log directory (log_name).
+         * Any other link might lead to another node's log.
+         */
         return rc == MS_OK && strcmp(name, log_name) == 0 ? log_owner_remove_log(log_dir, err) : rc;
     }
     return empty_directory(path, err);
@@ -221,7 +230,10 @@ int removal_discard(struct datadir *datadir, const struct ms_config *config, str
                           config->node_dir);
     }
     rc = datadir_sync(config->node_dir, err);
-    /* Reset the identity first, so that the old member can never run with only part of its data. */
+    /*
+     * Reset the identity before deleting the data. Otherwise, after a crash during the deletion,
+     * the node could start as the old member with part of its data missing.
+     */
     if (rc == MS_OK) {
         rc = datadir_reset_identity(datadir, config, err);
     }

@@ -1,9 +1,10 @@
 /*
- * The data directory of a member that was removed while it ran with --auto-membership.
+ * Marks and deletes the data directory of a member that was removed from the cluster while running
+ * with --auto-membership.
  *
- * The file "removed" marks such a directory, and contains the cluster id in decimal. Before the
- * data is deleted, the file is renamed to "discarding", so that a start after a crash completes the
- * deletion.
+ * The marker is a file named "removed" that contains the cluster id in decimal. It is renamed to
+ * "discarding" before the data is deleted. If the node crashes during the deletion, the next start
+ * finds "discarding" and finishes the deletion.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_REMOVAL_H
 #define METASTORE_SUPERVISOR_DATADIR_REMOVAL_H
@@ -31,16 +32,16 @@ int removal_read(const struct datadir *datadir, const struct ms_config *config, 
 int removal_write(const struct datadir *datadir, const struct ms_config *config,
                   uint64_t cluster_id, struct ms_err *err);
 
-/* Deletes the mark, and keeps the data. Returns MS_EIO on failure. */
+/* Undoes removal_write(). The member's data is kept. Returns MS_EIO on failure. */
 int removal_clear(const struct ms_config *config, struct ms_err *err);
 
 /* Returns true if the directory holds a Raft log, a snapshot or a RocksDB state. */
 bool removal_finds_data(const struct datadir *datadir);
 
 /*
- * Deletes the Raft log and the state in a marked directory, and gives it the identity of a new
- * directory. Mount points and the targets of an operator's links are emptied, and stay in place.
- * Other files, such as logs and backups, are kept. Returns MS_EIO on failure.
+ * Deletes the Raft log and the key-value state of a removed member, and gives its data directory a
+ * new identity. A subdirectory that is a mount point or a symbolic link is emptied instead of
+ * deleted. Other files, such as text logs and backups, are kept. Returns MS_EIO on failure.
  */
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 

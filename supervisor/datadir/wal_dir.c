@@ -1,12 +1,13 @@
 /*
- * A move has four steps, and each is durable before the next begins:
+ * Moves the Raft log to --wal-dir and leaves a symbolic link in the data directory. Each step is
+ * durable before the next begins:
  *
  *   1. The log is copied to a temporary directory in --wal-dir, which is then renamed.
  *   2. The log's entry in the data directory, a directory or a link, is renamed to OLD_NAME.
  *   3. The new link is created.
  *   4. The old log is deleted.
  *
- * Until step 2, the old log is the valid one, and a repeated move copies it again.
+ * If the move is interrupted before step 2, the old log stays valid and is copied again.
  */
 #include "supervisor/datadir/wal_dir.h"
 
@@ -38,7 +39,7 @@ struct paths {
     const char *node_dir;
     const char *base;           /* --wal-dir */
     char target[PATH_BYTES];    /* the log's directory in `base` */
-    char temporary[PATH_BYTES]; /* the name of `target` while it is incomplete */
+    char temporary[PATH_BYTES]; /* the path at which `target` is built before being renamed */
     char link[PATH_BYTES];      /* the log's usual path in the data directory */
     /* the name to which the old `link` is renamed before it is deleted */
     char old[PATH_BYTES];
@@ -82,15 +83,19 @@ static int claim_linked_log(struct datadir *datadir, const struct paths *paths, 
 }
 
 /*
- * Deletes the previous log, if there is one. The target of a link that the operator created is
- * kept, because it has no owner file, and another data directory may link to it too.
+ * Deletes the previous log (paths->old), if there is one. If that path is a symbolic link that the
+ * operator created by hand, deletes only the link, because another data directory may use the
+ * link's target.
  */
 static int remove_old_log(struct datadir *datadir, const struct paths *paths, struct ms_err *err)
 {
     char log_dir[PATH_MAX];
     int rc = MS_OK;
 
-    /* If the log was moved back, the old link points to the current log, which must be kept. */
+    /*
+     * Do not delete the log if paths->old and paths->link lead to the same directory. That happens
+     * if the log was moved back to its previous location.
+     */
     if (!is_same_file(paths->old, paths->link) && log_owner_resolve(paths->old, log_dir)) {
         rc = claim(datadir, paths, log_dir, err);
         if (rc == MS_OK) {
@@ -210,8 +215,9 @@ static bool is_empty(const char *path)
 }
 
 /*
- * Fails if the entry `name` in --wal-dir is a log of etcd, or a log that was used with this data
- * directory's path. The data directory should not be empty in either case.
+ * Checks one entry of --wal-dir while the data directory is empty. Fails if the entry is an etcd
+ * log, or a Raft log that was used with the same data directory path. Such a log suggests that the
+ * data directory's disk is not mounted.
  */
 static int check_entry(const struct ms_config *config, const char *name, struct ms_err *err)
 {
@@ -272,7 +278,10 @@ int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct
     if (rc != MS_OK || paths.base[0] == '\0') {
         return rc;
     }
-    /* --wal-dir may name the log's usual place, for example because that is a mount point. */
+    /*
+     * There is nothing to move if --wal-dir is the log's default location in the data directory,
+     * for example because a separate disk is mounted there.
+     */
     if (strcmp(paths.base, paths.link) == 0 || is_same_file(paths.base, paths.link)) {
         return MS_OK;
     }

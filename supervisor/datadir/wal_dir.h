@@ -4,7 +4,7 @@
  * The log is stored in WAL_DIR/metastore-DATA_ID, and its usual place in the data directory becomes
  * a symbolic link. storaged and the offline commands follow that link, so they need no option.
  * Because the name contains the data id, several nodes can share WAL_DIR. A copy of a data
- * directory has the same data id, so log_owner.h ties the log to the original.
+ * directory has the same data id and would use the same log. log_owner.h prevents that.
  */
 #ifndef METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
 #define METASTORE_SUPERVISOR_DATADIR_WAL_DIR_H
@@ -28,8 +28,8 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err);
 /*
  * Makes the data directory's link to the Raft log point into config->wal_dir, which is created if
  * necessary. A log that is stored elsewhere is moved there. If the move is interrupted, the next
- * call completes it. If --wal-dir is no longer set, a log that it placed earlier is still claimed
- * and locked.
+ * call completes it. If --wal-dir was set in an earlier run but is not set now, the log stays where
+ * it is, and is still claimed and locked.
  *
  *   MS_ENOENT  The node has had a log, but it is in neither the data directory nor --wal-dir.
  *   MS_EINVAL  --wal-dir is below the log's usual place in the data directory.

@@ -219,7 +219,10 @@ void etcd_command_print_help(void)
 
 void etcd_command_print_version(void)
 {
-    /* Scripts read etcd's four lines, so metastore's own line comes last. */
+    /*
+     * Print the same four lines as `etcd --version` first, because scripts parse them. Print
+     * metastore's own version after them.
+     */
     (void)printf("etcd Version: " MS_ETCD_VERSION "\nGit SHA: %s\nGo Version: none\n"
                  "Go OS/Arch: linux/" GO_ARCHITECTURE "\n",
                  build_info_commit());

@@ -19,8 +19,9 @@ struct etcd_command {
 };
 
 /*
- * Like ms_config_load(), for etcd's command line. Also fills in *command, which the other functions
- * need. An error message names the flag, the variable or the line of the file that the user wrote.
+ * Like ms_config_load(), for etcd's command line. Also fills in *command, for use by other
+ * functions in this header. An error message says where the user set the wrong value: in which
+ * flag, environment variable or line of the YAML file.
  */
 int etcd_command_load(struct etcd_command *command, int argc, char *const argv[],
                       char *const environment[], struct ms_config *out,
@@ -31,14 +32,17 @@ int etcd_command_reload(int argc, char *const argv[], char *const environment[],
                         struct ms_config *current, char ignored[static MS_CONFIG_NAMES_BYTES],
                         struct ms_err *err);
 
-/* Logs one warning for each kind of setting that was not used as it was written. */
+/*
+ * Logs warnings about the etcd options that have no effect, are out of range, are unknown, or were
+ * ignored in favor of a configuration file. Each of these groups gets one warning.
+ */
 void etcd_command_log_warnings(const struct etcd_command *command);
 
 /*
- * Rewrites an error message for a user of etcd's command line. Each metastore option in the message
- * is replaced by the flag or variable that the user wrote. If the user did not set the option, it
- * is replaced by etcd's flag, or by a METASTORE_* variable if etcd has no such flag. Does nothing
- * if command is NULL.
+ * Replaces the metastore option names in an error message with names that are valid when metastore
+ * runs as `etcd`. For each option, uses the first of these that exists: the flag or variable that
+ * the user set, the equivalent etcd flag, or the METASTORE_* variable. Does nothing if command is
+ * NULL.
  */
 void etcd_command_reword(const struct etcd_command *command, struct ms_err *err);
 

@@ -49,8 +49,8 @@ static bool has_match(const char *dir, const char *name, const char *pattern)
 }
 
 /*
- * Returns the path of etcd's database relative to dir, or NULL if dir holds no file of etcd. The
- * database itself may be missing.
+ * If `dir` contains any etcd data, returns the path at which etcd's database belongs, relative to
+ * `dir`. No file needs to exist at that path. Returns NULL if `dir` contains no etcd data.
  */
 static const char *find_database(const char *dir)
 {
@@ -70,8 +70,8 @@ static const char *find_database(const char *dir)
         return "snap/db"; /* dir is etcd's directory "member" */
     }
     /*
-     * Ignore metastore's own log, which --wal-dir can place in member/wal. Also look for a log of
-     * etcd that --wal-dir has placed in the subdirectory `wal`.
+     * Anything in `member` counts as etcd's data, except metastore's own log
+     * (member/wal/metastore-*). etcd's log files can also be in `wal`, if etcd ran with --wal-dir.
      */
     return has_match(dir, "member", "!(wal)") || has_match(dir, "member/wal", "!(metastore-*)") ||
                    has_match(dir, "wal", WAL_DIR_ETCD_PATTERN)
@@ -118,7 +118,10 @@ static void print_restore_command(const struct ms_config *config, const char *di
     } else {
         print_word(out, "SNAPSHOT");
     }
-    /* If etcd's log is only in member/wal, etcd did not use --wal-dir, so omit --etcd-wal-dir. */
+    /*
+     * Pass --wal-dir on as --etcd-wal-dir, unless etcd's log files are in member/wal and not in
+     * --wal-dir.
+     */
     if (config->wal_dir[0] != '\0' && (has_match(config->wal_dir, ".", WAL_DIR_ETCD_PATTERN) ||
                                        !has_match(dir, "member/wal", WAL_DIR_ETCD_PATTERN))) {
         print_option(out, "etcd-wal-dir", config->wal_dir);
@@ -179,7 +182,7 @@ bool etcd_data_files_report(const struct ms_config *config, FILE *out)
     memcpy(dir, config->node_dir, sizeof(dir));
     slash = strrchr(dir, '/');
     (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
-    /* With --id, the directory that the user named is the parent of the node's directory. */
+    /* With --id, the node's directory is DATA_DIR/ID. Look for etcd's files in DATA_DIR too. */
     if (database == NULL && !config->finds_id && slash != NULL && strcmp(slash, number) == 0) {
         *slash = '\0';
         database = find_database(dir);

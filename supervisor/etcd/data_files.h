@@ -1,6 +1,6 @@
 /*
- * Keeps metastore and etcd from starting on each other's data directories. Either program would
- * serve an empty store in place of the user's data.
+ * Keeps metastore and etcd from starting on each other's data directories. Neither program
+ * recognizes the other's files, so it would ignore the user's data and serve an empty store.
  */
 #ifndef METASTORE_SUPERVISOR_ETCD_DATA_FILES_H
 #define METASTORE_SUPERVISOR_ETCD_DATA_FILES_H

@@ -21,13 +21,13 @@ enum etcd_type {
 };
 
 enum etcd_treatment {
-    ETCD_COPY,  /* becomes the native option `target`, with the same value */
-    ETCD_LIMIT, /* like ETCD_COPY, but a value beyond the option's range becomes the nearest one */
+    ETCD_COPY,     /* becomes the native option `target`, with the same value */
+    ETCD_LIMIT,    /* like ETCD_COPY, but the value is clamped to the option's range */
     ETCD_DERIVED,  /* translate.c computes the native option `target`, if any, from the value */
     ETCD_ALIAS,    /* another name of the etcd flag `target` */
     ETCD_BUILTIN,  /* asks for something that metastore always does */
     ETCD_IGNORED,  /* has no effect; any value other than `usual` causes a warning */
-    ETCD_REJECTED, /* ignoring it would mislead; any value other than `usual` is an error */
+    ETCD_REJECTED, /* is not supported; any value other than `usual` is an error */
 };
 
 struct etcd_flag {
@@ -36,11 +36,15 @@ struct etcd_flag {
     enum etcd_treatment treatment;
     const char *target;
     /*
-     * For a flag that is translated, etcd's default, or "" if the native default applies. For
-     * ETCD_IGNORED and ETCD_REJECTED, the value that describes what metastore does, or "".
+     * For a translated flag: the value to use if the flag is not set (etcd's default), or "" to use
+     * metastore's default. For ETCD_IGNORED and ETCD_REJECTED: the one value that causes no warning
+     * or error, because it matches metastore's behavior, or "" if there is none.
      */
     const char *usual;
-    /* Complete sentences for the reference, or "". For ETCD_REJECTED, also part of the error. */
+    /*
+     * Text that explains the flag in the reference documentation, in complete sentences, or "". The
+     * error message for an ETCD_REJECTED flag also includes this text.
+     */
     const char *note;
 };
 

@@ -24,7 +24,7 @@ char *etcd_settings_format(struct etcd_settings *settings, const char *format, .
     va_start(arguments, format);
     len = vsnprintf(dst, space_bytes, format, arguments);
     va_end(arguments);
-    /* The last byte always stays free, for the empty string. */
+    /* Reserve the buffer's last byte for the empty string that is returned when it is full. */
     if (len < 0 || (size_t)len + 1 >= space_bytes) {
         settings->is_full = true;
         settings->used_bytes = sizeof(settings->text) - 1;

@@ -13,8 +13,8 @@
 #include "common/err.h"
 #include "supervisor/etcd/flags.h"
 
-#define ETCD_TEXT_BYTES  65536 /* limit for all values together, and for their translations */
-#define ETCD_NAMES_BYTES 3072  /* a list of names must fit in one line of the log */
+#define ETCD_TEXT_BYTES  65536 /* size of the buffer that holds the strings of all settings */
+#define ETCD_NAMES_BYTES 3072  /* buffer size for a list of names; fits in one log line */
 
 struct etcd_setting {
     /*
@@ -28,12 +28,18 @@ struct etcd_setting {
     const char *origin;
 };
 
-/* The names for a warning, separated by commas. Names that do not fit are replaced by "...". */
+/*
+ * A comma-separated list of option names to print in a warning. Names that do not fit are replaced
+ * by "...".
+ */
 struct etcd_names {
     char text[ETCD_NAMES_BYTES];
 };
 
-/* Zero-initialize this struct. It is large, and its pointers point into `text`. */
+/*
+ * The parsed etcd settings. Zero-initialize this large struct before use. Do not copy it, because
+ * its pointers point into its own `text` buffer.
+ */
 struct etcd_settings {
     struct etcd_setting of[ETCD_FLAGS_MAX]; /* indexed by etcd_flag_position() */
     enum ms_config_action action;

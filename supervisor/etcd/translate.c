@@ -1,7 +1,8 @@
 /*
- * The translation has three stages. It first fills in etcd's defaults and sorts out the flags that
- * are ignored or rejected. The derive functions then rewrite the values that differ between etcd
- * and metastore. Finally, each flag that has a value and a target becomes a native option.
+ * Translates etcd's flags to metastore's options in three stages. The first stage fills in etcd's
+ * defaults and handles the flags that metastore ignores or rejects. The second stage (the derive
+ * functions) converts values to the form that metastore expects. The third stage sets the
+ * corresponding metastore option, if there is one, for each flag that has a value.
  */
 #include "supervisor/etcd/translate.h"
 
@@ -55,7 +56,10 @@ static int reject_value(const struct translator *t, const char *name, const char
                       origin_of(t, name), expected, get(t, name)->text);
 }
 
-/* Adds a native option that results from `setting`, or a default if `setting` is NULL. */
+/*
+ * Adds the metastore argument --option=value to the output. It goes into the `given` list if the
+ * user specified the etcd option `setting`, and into `defaults` otherwise. `setting` may be NULL.
+ */
 static void emit(const struct translator *t, const struct etcd_setting *setting, const char *option,
                  const char *value)
 {
@@ -215,7 +219,7 @@ static int check_timeouts(const struct translator *t)
     return MS_OK;
 }
 
-/* Handles the numbers for which 0 has a special meaning, or whose unit differs. */
+/* Translates the numeric etcd flags that need a unit conversion or give 0 a special meaning. */
 static int derive_numbers(const struct translator *t)
 {
     static const char *const zero_is_default[] = {
@@ -254,8 +258,8 @@ static void emit_history(const struct translator *t, bool is_periodic, int64_t a
     const char *everything = etcd_settings_format(t->settings, "%" PRId64, INT64_MAX);
 
     /*
-     * Express "no limit" as INT64_MAX. `--history 0` would also prevent a compaction when space
-     * runs out.
+     * Express "no limit" as INT64_MAX, not as `--history 0`. With 0, history would not be compacted
+     * even when space runs out.
      */
     emit(t, NULL, "history-max-bytes", everything);
     set_number(t, retention, amount);
@@ -267,7 +271,10 @@ static void emit_history(const struct translator *t, bool is_periodic, int64_t a
         emit(t, retention, "history-retention", retention->text);
     } else {
         emit(t, retention, "history", retention->text);
-        /* The delay gives a client time to reconnect and resume its watches. */
+        /*
+         * Keep each revision for at least 5 s, so that a client has time to reconnect and resume
+         * its watches.
+         */
         emit(t, NULL, "history-retention", "5s");
     }
 }

@@ -17,7 +17,7 @@ struct etcd_translation {
     struct etcd_arguments given;    /* what the user asked for */
     struct etcd_arguments defaults; /* etcd's defaults, which METASTORE_* variables may override */
     struct etcd_names ignored;      /* flags that have no effect */
-    struct etcd_names limited;      /* flags whose value was out of range, with the value used */
+    struct etcd_names limited;      /* out-of-range flags, each as FLAG=CLAMPED_VALUE */
 };
 
 /*

@@ -12,9 +12,15 @@
 #include "common/file.h"
 #include "supervisor/etcd/go_syntax.h"
 
-/* A valid file nests three levels deep. libyaml needs quadratic time for deep nesting. */
+/*
+ * Maximum nesting depth of the YAML file. It bounds libyaml's parsing time, which is quadratic in
+ * the depth. A valid file needs only three levels.
+ */
 #define DEPTH_MAX 16
-/* Limit for the keys of one mapping. Aliases can repeat a mapping many times. */
+/*
+ * Maximum number of keys in one YAML mapping. It bounds the parsing time, because YAML aliases can
+ * make the same mapping be read many times.
+ */
 #define KEYS_MAX 512
 
 #define CLIENT_SECTION "client-transport-security"
@@ -175,7 +181,10 @@ static int read_value(struct reader *reader, const struct section *section, cons
         return MS_OK;
     }
     if (flag->type == ETCD_LIST && value->type == YAML_SEQUENCE_NODE) {
-        /* An empty list must not undo another key that sets the same flag. */
+        /*
+         * Ignore an empty list, so that it cannot clear a value that another YAML key gave this
+         * flag.
+         */
         return value->data.sequence.items.start == value->data.sequence.items.top
                    ? MS_OK
                    : read_list(reader, flag, value, origin, err);

@@ -12,7 +12,7 @@
 
 #include "common/ipc/event_page.h"
 
-/* The period over which similar events are counted toward their rate limit (the burst). */
+/* Time window of the rate limit on similar events. */
 #define EVENT_HISTORY_BURST_MS 60000
 
 struct event_history {

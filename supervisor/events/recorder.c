@@ -19,7 +19,10 @@
 #define FILE_MODE 0600
 /* Maximum number of slots that one job writes. */
 #define JOB_SLOTS_MAX 64
-/* Delay before a merged event is written, so that a flood causes few fsyncs. */
+/*
+ * During a flood of similar events, new events are merged into an existing one (history.h). Writing
+ * that event to disk is delayed by this time, so that many merges share one fsync.
+ */
 #define MERGE_DELAY_MS  1000
 #define RETRY_DELAY_MS  5000
 #define STOP_TIMEOUT_MS 1000
@@ -134,7 +137,10 @@ static void start_job_later(struct event_recorder *recorder, uint64_t delay_ms)
     }
 }
 
-/* Handles the end of a job, if it has ended, and starts the next job unless this one failed. */
+/*
+ * Collects the result of the background write job, and schedules the next job. After a failure, the
+ * next job waits RETRY_DELAY_MS. Does nothing if the job is still running.
+ */
 static void finish_job(struct event_recorder *recorder)
 {
     const struct job *job = &recorder->job;
@@ -207,7 +213,10 @@ static void load(struct event_recorder *recorder, node_id node)
         ms_log(MS_LOG_WARN, "discarded corrupt entries of the event history",
                MS_F_STR("data_dir", recorder->job.dir), MS_F_U64("entries", corrupt_slots));
     }
-    /* Overwrite whatever the file holds in the slots that were not loaded. */
+    /*
+     * If loading failed for any slot, the file may hold invalid data. Mark all empty slots as
+     * dirty, so that the next write clears them in the file.
+     */
     for (size_t i = 0; (rc == MS_EIO || corrupt_slots > 0) && i < MS_EVENT_SLOTS; i++) {
         recorder->is_dirty[i] = recorder->history.events[i].sequence == 0;
     }
@@ -262,7 +271,10 @@ static void on_closed(uv_handle_t *handle)
 {
     struct event_recorder *recorder = handle->data;
 
-    /* A thread that is blocked on the disk cannot be joined, and still uses the recorder. */
+    /*
+     * Leak the recorder if its thread is still blocked on the disk. That thread cannot be joined,
+     * and it still uses the recorder's memory.
+     */
     if (--recorder->open_handles == 0 && !recorder->thread.busy) {
         release(recorder);
     }

@@ -66,7 +66,10 @@ static int inflate_some(z_stream *stream, struct output *output, bool *is_comple
     if (rc == Z_MEM_ERROR) {
         return MS_ENOMEM;
     }
-    /* If inflate() stopped with output space remaining, the input is truncated. */
+    /*
+     * Before the end of the stream, inflate() should stop only because the output buffer is full.
+     * Otherwise the input is truncated or corrupt.
+     */
     return rc == Z_OK && stream->avail_out == 0 ? MS_OK : MS_ECORRUPT;
 }
 

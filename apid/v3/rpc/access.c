@@ -15,9 +15,9 @@ struct rule {
 };
 
 /*
- * The access rule of each method. A method that is not listed requires the root role. Before a
- * membership change is authorized, this member waits for all committed changes (is_linearizable). A
- * member that is still catching up might otherwise not know that authentication is enabled.
+ * The access rule of each method. A method that is not listed requires the root role. For a
+ * membership change, is_linearizable makes this member apply all committed entries before it checks
+ * the permission. Otherwise a lagging member might not know yet that authentication is enabled.
  */
 static const struct rule rules[V3_CALL_COUNT] = {
     [V3_CALL_AUTHENTICATE] = {.is_public = true},

@@ -87,8 +87,8 @@ struct v3 {
         size_t order_bytes;      /* Memory for the keys of sorted ranges, at most responses_max. */
     } pagers;
     /*
-     * Tickets of Lock and Campaign calls that have ended. Each such call wrote a key to wait for
-     * the lock. Its ticket tracks that key, which might still have to be deleted.
+     * Tickets of ended Lock and Campaign calls whose keys might still have to be deleted. A ticket
+     * tracks the key that a call wrote to join the lock's wait queue.
      */
     struct ms_queue abandoned_tickets;
     size_t abandoned_count;

@@ -37,8 +37,8 @@ struct reply {
 bool reply_is_grpc(const struct reply *reply);
 
 /*
- * Builds the complete response to a unary call. Returns false if the response would exceed the
- * memory limit for responses that have not been sent yet.
+ * Builds the complete response to a unary call. Returns false if the response does not fit within
+ * the server's memory limit for unsent responses.
  */
 bool reply_message(const struct reply *reply, const void *message, struct response *out);
 

@@ -60,15 +60,13 @@ static size_t txn_arena_bytes(const struct rpc *rpc)
 }
 
 /*
- * Returns true if a learner serves this request before it has caught up. The learner rejects other
- * requests with etcd's error for learners, which makes etcd's clients retry on another member.
+ * Returns true if this request is allowed on a learner that has not caught up yet. Other requests
+ * get etcd's error for learners, which makes etcd's clients retry on another member.
  */
 static bool new_learner_serves(const struct rpc *rpc)
 {
     switch (rpc->reply.call->id) {
-    /*
-     * A learner must serve logins, because a client must log in before it can make the other calls.
-     */
+    /* Serve logins, because a client may need a token for the calls listed below. */
     case V3_CALL_AUTHENTICATE:
     case V3_CALL_CLUSTER_STATUS:
     case V3_CALL_CHANGE_MEMBER:
@@ -206,8 +204,8 @@ static bool process_next_request(struct rpc *rpc)
     }
     if (rpc->requests.len_bytes == 0 && rpc->has_processed) {
         /*
-         * The JSON body has been fully processed, so there is no further request. The has_processed
-         * check lets a body that was empty from the start count as one empty request.
+         * No requests are left in the JSON body. A body that was empty from the start does not
+         * reach this point until it has been handled once, as an empty request.
          */
         return false;
     }

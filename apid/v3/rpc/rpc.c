@@ -267,8 +267,8 @@ static void read(struct rpc *rpc, const struct store_read_request *request, rpc_
     rpc->read_request.call = begin_store_call(rpc, &rpc->read_request.call, on_store, next);
     if (rpc->op.read.is_outline != 0 && rpc->read_request.has_no_scan_deadline) {
         /*
-         * Give the outline read a new request timeout. It follows a read whose result was too
-         * large, and that read might have used up the original timeout.
+         * Restart the request timeout. This read for an outline is a second attempt, and the first
+         * attempt, whose result was too large, may have used up the timeout.
          */
         rpc->read_request.call.deadline = ms_clock_add_ms(ms_clock_now(), rpc->timeout_ms);
     } else if ((request->leases != NULL || rpc->op.read.is_outline != 0) &&

@@ -90,8 +90,8 @@ struct rpc {
      */
     uint8_t *inbox;
     /*
-     * Owned buffer that holds the current request, if the request is not in `inbox`. This buffer
-     * either holds a decompressed message, or was the `inbox` until a new one replaced it.
+     * Owned buffer that holds the current request, if the request is not in `inbox`. It is either
+     * the output of decompression or a previous inbox buffer.
      */
     uint8_t *request_buffer;
     /* Size of request_buffer if it holds a decompressed message, or 0. */

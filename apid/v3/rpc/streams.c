@@ -26,8 +26,8 @@ static bool is_affected(const struct rpc *rpc, enum ms_outage outage)
     switch (rpc->reply.call->id) {
     case V3_CALL_WATCH:
         /*
-         * End a watch only if the outage affects this member alone. A missing leader, for example
-         * during a partition, is not such an outage. As in etcd, the watch then stays open.
+         * End a watch only if the outage affects this member alone. As in etcd, a watch stays open
+         * while there is no leader, for example during a partition.
          */
         return ms_outage_is_local(outage);
     case V3_CALL_LEASE_KEEP_ALIVE:

@@ -25,9 +25,9 @@ static enum v3_call_id call_of(uint32_t action)
 }
 
 /*
- * Returns the Unix time in milliseconds to store with a mirror command. For a write, this is the
- * current time minus the lag that the mirror reports, or 0 if the lag is unknown. Using this
- * member's clock keeps the result independent of the mirror's clock.
+ * Returns the timestamp to store with a mirror command, in Unix milliseconds. The timestamp is the
+ * current time on this member, so the mirror's clock does not affect it. For a write, the lag that
+ * the mirror reports is subtracted. A write with an unknown lag gets the timestamp 0.
  */
 static uint64_t time_of(const struct v3_import_mirror *mirror)
 {

@@ -36,8 +36,9 @@
 #define JSON_GROWTH  5
 
 /*
- * An incomplete gRPC response is padded with protobuf fields that clients ignore. Each has a field
- * number that RangeResponse does not use, and a 3-byte length.
+ * If an error interrupts a gRPC response, the rest of the message is filled with padding fields.
+ * Each starts with this tag and a 3-byte length. Clients ignore these fields, because RangeResponse
+ * has no field number 15.
  */
 #define PADDING_TAG          (15 << 3 | 2)
 #define PADDING_HEADER_BYTES 4
@@ -49,9 +50,11 @@ struct large_response {
     size_t next_gap;
     bool is_in_gap;
     bool is_gap_empty;       /* True until the first page of the current gap has been sent. */
-    uint64_t gap_left_bytes; /* For gRPC, the number of bytes that the current gap still needs. */
+    uint64_t gap_left_bytes; /* gRPC only: bytes left to send for the current range's keys. */
     /*
-     * If set, the keys not yet sent are replaced with padding, and the call ends with this error.
+     * Error that occurred while the response was being sent, or V3_ERROR_NONE. After an error, the
+     * rest of the gRPC message is filled with padding instead of keys, and the call ends with this
+     * status.
      */
     enum v3_error error;
 };
@@ -83,7 +86,10 @@ static void send_text(struct rpc *rpc, size_t offset)
     }
 }
 
-/* Sends the text that precedes the current gap, unless it has been sent already. */
+/*
+ * Sends the unsent part of the skeleton, up to the position (gap) at which the keys of the current
+ * range are inserted.
+ */
 static void send_text_before_gap(struct rpc *rpc)
 {
     const struct large_response *response = rpc->state;
@@ -91,7 +97,7 @@ static void send_text_before_gap(struct rpc *rpc)
     send_text(rpc, response->skeleton.gaps[response->next_gap - 1].offset);
 }
 
-/* Sends the rest of the skeleton and ends the call. */
+/* Sends the part of the response that follows the last key, and ends the call. */
 static void finish(struct rpc *rpc)
 {
     const struct large_response *response = rpc->state;

@@ -11,16 +11,18 @@
 #include "apid/v3/rpc/rpc.h"
 
 /*
- * Limits the result of the operation in rpc->op to a size for which the response can be built at
- * once. Call this function before rpc_operate(), and large_response_begin() from its callback.
+ * Limits the result size of rpc->op, so that the response can be built in one piece. Call this
+ * function before rpc_operate(). Then call large_response_begin() from the callback of
+ * rpc_operate().
  */
 void large_response_prepare(struct rpc *rpc);
 
 /*
- * Decides whether the response must be sent in pages. Returns false if not, and the caller then
- * builds the response from `result`. Returns true if the result is too large or memory is short.
- * This function then takes over the call: a read is executed again and sent in pages, and a write
- * is reported as failed.
+ * Takes over the call and returns true if the result is too large, or memory is too short, to build
+ * the response at once. A read is then executed again and sent in pages, and a write is reported as
+ * failed.
+ *
+ * Otherwise returns false, and the caller builds the response from `result`.
  */
 bool large_response_begin(struct rpc *rpc, const struct store_result *result);
 

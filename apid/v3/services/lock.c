@@ -107,8 +107,8 @@ static void on_queue_read(struct rpc *rpc, const struct store_result *result)
 }
 
 /*
- * Reads the preceding key in the lock's wait queue. The read is part of a transaction, and runs
- * only if this Lock or Campaign call's own key is unchanged.
+ * Reads the key that is just ahead of this call's key in the lock's wait queue. The same
+ * transaction first checks that this call's key has not been changed or deleted.
  */
 static void read_predecessor(struct rpc *rpc)
 {
@@ -199,8 +199,9 @@ static void begin(struct rpc *rpc, const struct v3_campaign_request *request)
     if (request->lease == 0) {
         /*
          * Check the permissions before granting a lease, so that a denied call leaves no lease
-         * behind. The call's key depends on the lease ID, so check for permission to read and write
-         * the whole wait queue. This operation is never executed.
+         * behind. The lock key contains the lease ID and is not known yet, so check the whole key
+         * range of the wait queue. The delete below is only checked, never executed. It stands for
+         * both read and write access.
          */
         rpc->op = (struct ms_op){.kind = MS_OP_DELETE_RANGE, .flags = MS_OP_PREV_KV, .range = keys};
         access_require_op(rpc, grant_lease);

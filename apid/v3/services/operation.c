@@ -16,9 +16,8 @@ static uint64_t clamp_to_zero(int64_t number)
 }
 
 /*
- * Converts a Range filter such as max_mod_revision to an unsigned upper bound. A negative filter
- * must match no key. An upper bound cannot express that, because the bound 0 means no limit. For a
- * negative filter, the function therefore excludes all keys by setting the lower bound *lower to
+ * Converts a Range filter such as max_mod_revision to an unsigned upper bound, where 0 means no
+ * limit. A negative filter must match no key, so in that case the lower bound *lower is set to
  * UINT64_MAX.
  */
 static uint64_t upper_bound(int64_t number, uint64_t *lower)
@@ -164,7 +163,7 @@ static enum v3_error convert_branch(const struct v3_request_op *requests, size_t
     return error;
 }
 
-/* The recursion is bounded, because the codecs limit nesting to V3_DEPTH_MAX. */
+/* Converts nested transactions recursively. The codecs limit their depth to V3_DEPTH_MAX. */
 enum v3_error v3_txn_operation(const struct v3_txn_request *request, struct v3_arena *arena,
                                struct ms_op *out)
 {

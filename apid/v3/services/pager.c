@@ -6,12 +6,12 @@
 #include "apid/v3/services/operation.h"
 
 /*
- * Maximum number of pages that are being read at once. This also limits the number of calls that
- * get a turn to produce a page in one event loop iteration.
+ * Maximum number of page reads that are in progress at once, and also the maximum number started in
+ * one event loop iteration.
  */
 #define READING_MAX 4
 
-/* Pages shrink to this size when many calls share the memory for unsent responses. */
+/* Minimum page size. The more paged calls are running, the smaller their pages are. */
 #define PAGE_BYTES_MIN ((size_t)16 << 10)
 
 static void set_count(struct v3 *v3, size_t count)
@@ -47,13 +47,16 @@ static void on_sent(struct rpc *rpc)
 static size_t share_bytes(const struct v3 *v3)
 {
     /*
-     * Paged calls share a quarter of responses_max. Streams may use half of responses_max in total,
-     * and the other quarter is left for watches.
+     * Divide a quarter of responses_max evenly among the paged calls. Paged calls and watches
+     * together may use half of responses_max, so this leaves a quarter for watches.
      */
     return v3->responses_max / 4 / v3->pagers.count;
 }
 
-/* Lets storaged read the next page while apid sends the current one, if the client keeps up. */
+/*
+ * Queues the read of the next page, so that it overlaps with sending the current page. Skips this
+ * if an earlier page is still unsent, or if the call's share of memory cannot hold two pages.
+ */
 static void read_ahead(struct pager *pager)
 {
     if (!pager->has_unsent_page && share_bytes(pager->rpc->v3) >= 2 * PAGER_PAGE_BYTES) {

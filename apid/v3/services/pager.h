@@ -1,10 +1,9 @@
 /*
  * Flow control for calls that send a large read result in pages (apid/store/cursor.h).
  *
- * A call produces one page per turn. It gets its next turn only while at most one page is unsent,
- * so a slow client costs at most two pages of memory. Calls wait for their turns in one queue. The
- * queue pauses while several pages are being read, or while streams have used up their memory for
- * unsent data.
+ * The calls wait in one queue and take turns, producing one page each. A call with two unsent pages
+ * gets no turn, which limits the memory that a slow client can hold. No call gets a turn while too
+ * many pages are being read, or while the memory for unsent stream data is used up.
  */
 #ifndef METASTORE_APID_V3_SERVICES_PAGER_H
 #define METASTORE_APID_V3_SERVICES_PAGER_H
@@ -17,7 +16,10 @@
 
 /* Callbacks of a call that sends pages. Each one must send data or end the call. */
 struct pager_events {
-    /* Called when it is the call's turn. Instead of sending data, it may call pager_read(). */
+    /*
+     * Called when the RPC may produce its next page. The callback can send the page itself, or call
+     * pager_read() to have it read from the store.
+     */
     void (*on_turn)(struct rpc *rpc);
     /* Receives the keys that pager_read() has read. They are valid until the callback returns. */
     void (*on_page)(struct rpc *rpc, const struct v3_range_response *page, bool is_last);
@@ -25,7 +27,7 @@ struct pager_events {
     void (*on_error)(struct rpc *rpc, enum v3_error error);
 };
 
-/* The first member of the state of a call that sends pages (rpc->state). */
+/* Paging state of one call. It must be the first member of the struct that rpc->state points to. */
 struct pager {
     struct store_cursor cursor;
     /* The remaining fields are private to pager.c. */
@@ -38,9 +40,10 @@ struct pager {
 };
 
 /*
- * Allocates size_bytes of zeroed state for the call, and queues the call for its first turn.
- * `revision` is the revision of the outline. The pager is closed when the request ends. On failure,
- * ends the call with an error and returns NULL.
+ * Starts a paged call: allocates size_bytes of zeroed state, and queues the call to produce its
+ * first page. `revision` is the revision at which the result's outline (common/kv/outline.h) was
+ * read. The pager is closed when the request ends. On failure, ends the call with an error and
+ * returns NULL.
  */
 void *pager_begin(struct rpc *rpc, size_t size_bytes, const struct pager_events *events,
                   uint64_t revision);

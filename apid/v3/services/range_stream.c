@@ -88,8 +88,8 @@ static void on_first_try(struct rpc *rpc, const struct store_result *result)
         (result->op->kvs.count > 0 && !http_streams_have_space(rpc->v3->http, 0))) {
         if (is_whole_range(&rpc->op)) {
             /*
-             * Stop the outline read at the first key. A stream of the whole range needs only the
-             * revision from that read.
+             * To stream the whole range, only the revision is needed in advance. Make the
+             * preliminary read (the outline) stop at the first key.
              */
             rpc->op.get.page_bytes = 1;
         }

@@ -1,8 +1,9 @@
 /*
- * Builds skeletons. The codec encodes all fields except the lists `responses` and `kvs`, which
- * contain the keys.
+ * Builds the skeleton of a large response, which is the encoded response without its keys. This
+ * file encodes the lists `responses` and `kvs`, and leaves all other fields to the codec.
  *
- * The text is written backward, because in protobuf the length of a message precedes its content.
+ * The skeleton is written from back to front, so that the length of each protobuf message is known
+ * when its length prefix is written.
  */
 #include "apid/v3/services/skeleton.h"
 
@@ -27,9 +28,9 @@ struct builder {
     bool is_json;
     uint8_t *buffer;
     size_t at; /* Offset in `buffer` at which the text written so far starts. */
-    /* Size of the text written so far, plus the keys that will fill its gaps. */
+    /* Size of the text written so far, plus the size of the keys to be inserted into it later. */
     uint64_t total_bytes;
-    /* Where keys will be inserted into the text. Like the text, this array grows backward. */
+    /* Positions at which keys will be inserted. This array is filled from back to front. */
     struct skeleton_gap *gaps;
     size_t gap_count;
 };
@@ -51,8 +52,8 @@ static void prepend_json(struct builder *builder, const char *text)
 }
 
 /*
- * Prepends the tag and length of a protobuf field. The field's content is everything that was
- * written since total_bytes was `end`. Does nothing for JSON.
+ * Prepends the tag and length of a protobuf field whose content has just been written. *end is the
+ * value that builder->total_bytes had before the content was written. Does nothing for JSON.
  */
 static void prepend_field_start(struct builder *builder, uint8_t tag, const uint64_t *end)
 {

@@ -2,8 +2,8 @@
  * The skeleton of a large Range or Txn response: its complete encoding, except for the keys.
  *
  * The skeleton has one gap for each range that returns keys. Sending the skeleton with its gaps
- * filled gives the same bytes as encoding the whole response at once. In protobuf, the lengths of
- * the enclosing messages already include the keys.
+ * filled gives the same bytes as encoding the whole response at once. The protobuf length prefixes
+ * in the skeleton therefore count the bytes that will fill the gaps.
  */
 #ifndef METASTORE_APID_V3_SERVICES_SKELETON_H
 #define METASTORE_APID_V3_SERVICES_SKELETON_H
@@ -17,7 +17,10 @@ struct skeleton_gap {
     struct ms_outline outline;
 };
 
-/* A zeroed struct is an empty skeleton. Its memory belongs to the arena of the call. */
+/*
+ * The encoded response without its keys. A zeroed struct is empty. The memory that it points to
+ * belongs to the call's arena.
+ */
 struct skeleton {
     struct v3_span text;
     struct skeleton_gap *gaps; /* The gaps, ordered by offset. */

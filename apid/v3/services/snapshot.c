@@ -1,8 +1,9 @@
 /*
- * The Snapshot method, which streams a backup in chunks, followed by its SHA-256 digest.
+ * Streams a backup to a client in chunks.
  *
- * The Snapshot method sends etcd's file format. The Backup service's Download method sends
- * metastore's own format, which contains the complete state and has its own checksums.
+ * The Snapshot method sends etcd's file format, followed by a SHA-256 digest. The Backup service's
+ * Download method sends metastore's own format, which contains the complete state and has its own
+ * checksums.
  *
  * The next chunk is read only after the previous one has been sent, so apid holds only one chunk
  * per client in memory. Any failure ends the stream with an error, so a client cannot mistake a
@@ -117,7 +118,10 @@ static void send_next_native(struct rpc *rpc)
 static void begin_native(struct rpc *rpc, const struct store_result *result)
 {
     (void)result;
-    /* Initialize rpc->backup only now, because it shares a union with rpc->read_request. */
+    /*
+     * rpc->backup shares a union with rpc->read_request, so it must not be initialized until the
+     * read barrier has finished.
+     */
     rpc->backup = (struct store_backup){.format = MS_BACKUP_NATIVE};
     rpc->on_request_end = end_native;
     rpc->on_sent = send_next_native;
@@ -130,8 +134,7 @@ void v3_backup_download(struct rpc *rpc)
 
     /*
      * A local backup starts at once, and holds only the entries that this member has applied. Any
-     * other backup first waits for all committed entries, one of which might revoke this client's
-     * permission.
+     * other backup first waits until this member has applied all committed entries.
      */
     if (request->local) {
         begin_native(rpc, NULL);

@@ -84,8 +84,8 @@ struct ticket *ticket_create(struct rpc *rpc, const struct ticket_options *optio
     ticket->rpc = rpc;
     ticket->options = *options;
     /*
-     * Copy the wait queue's key prefix only once. This call's key starts with the same prefix, so
-     * the key and the prefix can share the copy.
+     * The ticket's key is the queue's prefix followed by the lease id, so queue.key and ticket->key
+     * can both point to the start of ticket->data.
      */
     ticket->options.queue.key = memcpy(ticket->data, queue->key, queue->key_bytes);
     at = ticket->data + queue->key_bytes;
@@ -108,8 +108,7 @@ struct ms_key_range ticket_key(const struct ticket *ticket)
 
 /*
  * Sets whether the ticket's key must be deleted if the Lock or Campaign call ends without getting
- * the lock. Such keys are also recorded in the ticket table, so this function adds or removes the
- * record.
+ * the lock. Also updates the ticket table, which lists the keys that must be deleted in that case.
  */
 static void set_must_withdraw(struct ticket *ticket, bool must_withdraw)
 {
@@ -183,9 +182,9 @@ static void withdraw(struct ticket *ticket)
         .kind = MS_OP_TXN,
         .txn = {.compares = ticket->compares, .compare_count = 1, .success = {ticket->ops, 1}}};
     /*
-     * Delete the key as the system user, because the client's user may have lost the permission to
-     * delete it. If authentication is disabled, send the command without a user instead, because
-     * cluster version 1 does not support users.
+     * With authentication enabled, delete the key as the system user, because the client may have
+     * lost its permission for the key. With authentication disabled, name no user: the cluster may
+     * still be at version 1, whose commands cannot carry a user.
      */
     propose(ticket,
             store_requires_credentials(ticket->v3->store) ? MS_USER_SYSTEM : MS_USER_ANONYMOUS,
@@ -208,9 +207,9 @@ void ticket_release(struct ticket *ticket)
 }
 
 /*
- * Schedules the deletion of a Lock or Campaign key that the previous apid process left in the
- * ticket table. Each such key is managed by an object called a ticket. This function creates a
- * ticket that no RPC owns, which makes tickets_pump() delete the key.
+ * Schedules the deletion of a Lock or Campaign key that the previous apid process left behind. To
+ * do so, creates a ticket (ticket.h) that belongs to no RPC. tickets_pump() deletes the keys of
+ * such tickets.
  */
 static int inherit(void *ctx, uint32_t slot, const struct ticket_record *record)
 {
@@ -329,16 +328,16 @@ static bool read_position(const struct ms_op_result *txn, struct ticket_position
 }
 
 /*
- * Returns true if this Lock or Campaign call overwrote a key that an earlier call abandoned and
- * that has not been deleted yet. The pending deletion requires the key's old mod revision, so it
- * will now fail. This call therefore becomes responsible for deleting the key.
+ * Returns true if this Lock or Campaign call overwrote the key of an earlier, abandoned call. The
+ * earlier call can no longer delete the key, because its deletion succeeds only if the key is
+ * unchanged. This call therefore becomes responsible for deleting the key.
  */
 static bool replaces_abandoned_write(const struct ticket *ticket)
 {
     MS_QUEUE_FOR_EACH(other, &ticket->v3->abandoned_tickets, struct ticket, abandoned) {
         /*
-         * Both tickets have the same key if their create revisions are equal. A ticket's write
-         * creates at most one key, so two different keys cannot share a create revision.
+         * Compare create revisions instead of keys. Each Lock or Campaign write creates at most one
+         * key, so equal create revisions mean the same key.
          */
         if (other->must_withdraw &&
             other->position.create_revision == ticket->position.create_revision &&
@@ -367,10 +366,9 @@ static void on_written(void *ctx, const struct store_result *result)
 
         ticket->position = position;
         /*
-         * If this call ends without the lock, it must delete the key that it wrote. The exception
-         * is a key that already existed and is first in the queue, because the client might hold
-         * the lock with that key through an earlier call. If the earlier call abandoned the key,
-         * however, this call must delete it.
+         * Decide whether this call must delete the key that it wrote if it ends without the lock.
+         * The key must stay only if the client might hold the lock through an earlier call: the key
+         * already existed, it is first in the queue, and the earlier call did not abandon it.
          */
         set_must_withdraw(ticket, has_written && (!position.is_first || has_created ||
                                                   replaces_abandoned_write(ticket)));
@@ -402,9 +400,9 @@ void ticket_write(struct ticket *ticket)
     enum ms_result_code code;
 
     /*
-     * A repeated call by the lock holder must create no new revision, as in etcd. These comparisons
-     * therefore skip the put if this process has already granted the lock with the same key and
-     * value.
+     * A repeated call by the lock holder must create no new revision, as in etcd. The transaction
+     * therefore skips the put if the key already has the requested value and has not changed since
+     * this process granted the lock.
      */
     ticket->compares[0] = (struct ms_compare){
         .target = MS_COMPARE_MOD, .range = ticket->key, .number = *granted_revision(ticket)};

@@ -78,10 +78,10 @@ void ticket_grant(struct ticket *ticket);
 void ticket_release(struct ticket *ticket);
 
 /*
- * Opens the ticket table in `fd`. This table lists the keys of Lock and Campaign calls that may
- * have to be deleted. Schedules the deletion of the keys that a previous apid left in the table.
- * The caller keeps ownership of `fd`. Call this function before the first request. Returns the
- * errors of ticket_table_open().
+ * Opens the ticket table in `fd`, and schedules the deletion of the keys that a previous apid left
+ * in it. Those keys belong to Lock and Campaign calls that never got their lock. The caller keeps
+ * ownership of `fd`. Call this function before the first request. Returns the errors of
+ * ticket_table_open().
  */
 int tickets_open_table(struct v3 *v3, int fd, struct ms_err *err);
 
@@ -95,9 +95,8 @@ void tickets_pump(struct v3 *v3, struct ms_instant now);
 /*
  * Frees the remaining tickets. Call this function only when apid exits.
  *
- * A ticket tracks the key of a Lock or Campaign call until that key is deleted. Each ticket's
- * record stays in the ticket table, which outlives this process. The next apid can therefore delete
- * the keys.
+ * The lock and election keys of these tickets are not deleted now. They stay recorded in the ticket
+ * table, which outlives this process, so that the next apid can delete them.
  */
 void tickets_fini(struct v3 *v3);
 

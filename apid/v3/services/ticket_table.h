@@ -38,8 +38,8 @@ struct ticket_record {
 };
 
 /*
- * Callback that receives one record that apid left in the table before its restart. The record's
- * key is valid only during the call. Returns MS_OK or MS_ENOMEM.
+ * Callback that is called for each record that a previous apid process left in the table. The
+ * record's key is valid only during the call. Returns MS_OK or MS_ENOMEM.
  */
 typedef int ticket_table_visit(void *ctx, uint32_t slot, const struct ticket_record *record);
 

@@ -212,10 +212,9 @@ static unsigned flags_of(const struct v3_watch_create_request *request)
 }
 
 /*
- * Returns true if the client is etcd's Go client, which is recognized by its client-api-version
- * header. That client gets past events in one large message, because etcd sends them that way and
- * Go programs might rely on it. Other clients get smaller messages, because they reject messages of
- * several megabytes.
+ * Returns true for etcd's Go client, which sends a client-api-version header. Go programs might
+ * rely on receiving past events in one large message, as they do from etcd. Other clients reject
+ * messages of several megabytes, so they need smaller ones.
  */
 static bool accepts_large_messages(const struct rpc *rpc)
 {

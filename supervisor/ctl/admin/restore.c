@@ -65,7 +65,11 @@ struct restore {
      * the restore.
      */
     size_t present_bytes;
-    bool is_inside; /* True if work_dir is inside the node's directory, which is then `parent`. */
+    /*
+     * True if work_dir is inside the node's directory. In that case, `parent` holds the path of the
+     * node's directory.
+     */
+    bool is_inside;
     struct stat owner; /* Holds the user and group that will own the restored data directory. */
 };
 
@@ -259,7 +263,10 @@ static int open_source(struct restore *restore, struct ms_err *err)
         rc = restore_members_check(restore->arguments, &restore->source,
                                    restore->request.conf.member_count, err);
     }
-    /* Warn only if the source is an etcd data directory. An etcd snapshot has a cluster ID of 0. */
+    /*
+     * The warning applies only to an etcd data directory, not to an etcd snapshot file. A snapshot
+     * file is recognized by its cluster ID of 0.
+     */
     if (rc == MS_OK && restore->source.is_etcd && restore->source.info.cluster_id != 0 &&
         restore->request.conf.member_count > 1) {
         (void)fprintf(stderr, "warning: restore all members from copies of this one etcd member's "

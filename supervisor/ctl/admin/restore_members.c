@@ -49,7 +49,10 @@ static void print_members(const char *list)
     (void)fputs("\n\n", stderr);
 }
 
-/* Returns true if --initial-cluster was given, and disagrees with etcd's members. */
+/*
+ * Returns true if --initial-cluster was given and does not list the same members as the etcd data
+ * being restored.
+ */
 static bool lists_other_members(const struct arguments *arguments,
                                 const struct ms_offline_response *info, size_t count)
 {

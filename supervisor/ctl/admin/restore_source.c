@@ -128,7 +128,10 @@ static int decrypt(const struct restore_source_env *env, struct source *source, 
     return rc;
 }
 
-/* Sets source->fd to a backup with the source's data. */
+/*
+ * Opens the source as a backup file and sets source->fd. If the source is etcd's data or a
+ * directory, first converts it to a backup.
+ */
 static int open_backup(const struct restore_source_env *env, struct ms_offline_request *request,
                        struct source *source, struct ms_err *err)
 {
@@ -136,8 +139,8 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
     struct stat st;
 
     /*
-     * If a backup key was given, skip these unencrypted kinds of source. They could have been
-     * forged without the key.
+     * Accept etcd's data or a data directory only if no backup key was given. These sources are not
+     * encrypted, so someone without the key could have forged them.
      */
     if (env->keys->count == 0) {
         int rc;
@@ -179,7 +182,10 @@ static int open_source(const struct restore_source_env *env, const char *name, s
     if (rc == MS_OK && lseek(out->fd, 0, SEEK_SET) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", name);
     }
-    /* The conversion of etcd's data has already verified and described its result. */
+    /*
+     * Verify the backup and fill in out->info. For etcd's data, the conversion has already done
+     * both.
+     */
     if (rc == MS_OK && !out->is_etcd) {
         request->work = MS_OFFLINE_CHECK_FILE;
         rc = env->run(env->ctx, request, out->fd, &out->info, err);
@@ -201,7 +207,10 @@ static bool is_more_up_to_date(const struct source *source, const struct source 
            (a->last_term == b->last_term && a->last_index > b->last_index);
 }
 
-/* An etcd snapshot does not identify its cluster, so its cluster ID is 0. */
+/*
+ * Returns true if both sources may come from the same cluster. An etcd snapshot has no cluster ID
+ * (0), so it matches any other etcd source.
+ */
 static bool is_same_cluster(const struct source *a, const struct source *b)
 {
     const uint64_t a_id = a->info.cluster_id;

@@ -37,7 +37,8 @@ struct restore_source_env {
     void *ctx;
     const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
     const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
-    const struct ms_cluster_keys *keys; /* If there are any keys, a file must be encrypted. */
+    /* Decryption keys. If given, unencrypted backups are rejected. */
+    const struct ms_cluster_keys *keys;
     int signal_fd; /* Decryption is abandoned when this descriptor becomes readable. */
 };
 

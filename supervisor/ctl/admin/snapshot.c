@@ -1,6 +1,6 @@
 /*
- * Implements `metastorectl snapshot`, and requests the snapshot from which a backup is written. The
- * node does not write that backup. It only passes an open descriptor of the snapshot.
+ * Asks the node for a snapshot, either for `metastorectl snapshot` or for a backup. For a backup,
+ * the node returns an open descriptor of the snapshot, and metastorectl writes the backup file.
  */
 #include "supervisor/ctl/admin/snapshot.h"
 

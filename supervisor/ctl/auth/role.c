@@ -89,7 +89,7 @@ static int decode(const json_t *permission, enum type *type, struct key_range *r
     return rc;
 }
 
-/* Prints the ranges of the permissions that include `wanted`. */
+/* Prints the key range of each permission that grants the `wanted` access (read or write). */
 static int print_ranges(const json_t *permissions, enum type wanted, struct ms_err *err)
 {
     int rc = MS_OK;

@@ -1,6 +1,7 @@
 /*
- * metastorectl writes the backup itself. The file is therefore created with the user's permissions,
- * relative to the user's working directory, and the key never reaches the node.
+ * The backup commands. metastorectl, not the node, writes the backup file. The file is therefore
+ * created with the user's permissions, a relative path starts at the user's working directory, and
+ * the node never sees the encryption key.
  */
 #include "supervisor/ctl/backup/commands.h"
 
@@ -66,8 +67,8 @@ static int read_destination(struct command *command, struct ms_err *err)
 static int begin(struct command *command, const struct arguments *arguments, struct ms_err *err)
 {
     /*
-     * Default to the node's own environment variable. In a node's container, a manual backup is
-     * then encrypted like the scheduled ones.
+     * Without the option, read the same environment variable as a node does. A manual backup taken
+     * inside a node's container then uses the same key as the node's scheduled backups.
      */
     const char *key_file = arguments_has(arguments, OPTION_BACKUP_KEY_FILE)
                                ? arguments->text[OPTION_BACKUP_KEY_FILE]
@@ -253,7 +254,10 @@ int ctl_backup_remote(struct command_context *ctx, struct ms_err *err)
 
     if (rc == MS_OK) {
         ctx->client.interrupt_fd = command.options.monitor.cancel_fd;
-        /* With --local, send the password instead of logging in, which may need a quorum. */
+        /*
+         * --local must work without a quorum, but a login may need one. Send the password with the
+         * request instead.
+         */
         ctx->client.sends_password = arguments_has(ctx->arguments, OPTION_LOCAL);
         rc = download(&command, &ctx->client, err);
         ctx->client.interrupt_fd = -1;

@@ -33,7 +33,7 @@ static void on_progress(void *ctx, const char *what, uint64_t done_bytes, uint64
     (void)total_bytes;
     if (ms_clock_elapsed_ms(*reported_at, now) >= REPORT_INTERVAL_MS) {
         *reported_at = now;
-        /* Ignore a failure. If the supervisor is gone, its closed socket cancels the backup. */
+        /* Ignore a failure. If the supervisor has exited, the backup is canceled anyway. */
         (void)send_report(&report);
     }
 }
@@ -86,8 +86,8 @@ static int take_backup(const struct backup_helper_request *request,
 int backup_helper_main(void)
 {
     /*
-     * Signals to ignore. A terminal sends some of them to the whole process group, and the
-     * supervisor handles those.
+     * Ignore SIGINT, SIGTERM and SIGHUP, which can be sent to the whole process group and are the
+     * supervisor's to handle. Ignore SIGPIPE and SIGXFSZ so that a failed write returns an error.
      */
     static const int ignored[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE, SIGXFSZ};
     struct backup_helper_report report = {.is_last = 1};

@@ -27,7 +27,7 @@ struct backup_helper_request {
 };
 
 struct backup_helper_report {
-    uint32_t is_last;    /* If 0, the other fields are unset. */
+    uint32_t is_last;    /* 1 in the final report. Earlier reports set no fields. */
     uint32_t has_backup; /* 1 if the next fields describe a backup, even if `err` is set. */
     uint64_t time_s;     /* Unix time at which the backup was started. */
     uint64_t revision;

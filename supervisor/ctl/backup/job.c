@@ -25,14 +25,17 @@
 #define NODE_SNAPSHOTS 2
 #define NODE_LOG_BYTES (UINT64_C(512) << 20)
 
-/* Limit on the attempts to find a free name while other processes write to the same series. */
+/*
+ * Maximum number of attempts to name a new backup file. An attempt fails if another process has
+ * just created a backup with the same name.
+ */
 #define NAME_ATTEMPTS_MAX 16
 
 struct backup_job {
     const struct backup_options *options;
     struct backup_result *result;
     bool is_stdout;
-    uint64_t done_bytes; /* Both sizes count the snapshot's bytes, before encryption. */
+    uint64_t done_bytes; /* done_bytes and total_bytes are sizes before encryption. */
     uint64_t total_bytes;
     struct backup_file file;
     struct verifier verifier;
@@ -110,7 +113,10 @@ static bool shares_disk_with_node(const struct backup_job *job, int snapshot_fd)
             (wal_dir != NULL && stat(wal_dir, &node) == 0 && node.st_dev == backups.st_dev));
 }
 
-/* Keeps an unattended series of backups from filling the node's disk. */
+/*
+ * Returns MS_ENOSPC if the backup directory is on the node's disk and this backup would leave too
+ * little space for the node's snapshots and log.
+ */
 static int check_node_space(const struct backup_job *job, int snapshot_fd, uint64_t size_bytes,
                             struct ms_err *err)
 {
@@ -170,8 +176,8 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
     struct backup_name newest;
     uint64_t size_bytes;
     /*
-     * List the directory now to detect an error early. Choosing the backup's name needs this
-     * listing later.
+     * Fail early if the directory cannot be listed. It must be listed later to choose the backup's
+     * name.
      */
     const int rc =
         backup_series_find_newest(options->dir, options->source, &newest, &size_bytes, err);
@@ -186,8 +192,8 @@ static int open_in_dir(struct backup_job *job, struct ms_err *err)
 }
 
 /*
- * Runs before the snapshot is requested, so that the node does not take a snapshot for a
- * destination that is unusable.
+ * Opens the backup's destination. Call this before requesting the snapshot, so that no snapshot is
+ * taken if the destination is unusable.
  */
 static int open_destination(struct backup_job *job, struct ms_err *err)
 {

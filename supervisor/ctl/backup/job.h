@@ -2,9 +2,12 @@
  * Writes one backup. `metastorectl backup` and scheduled backups both use this module.
  *
  * A backup file is written without a name, synced, read back from the disk and verified. Only then
- * does it get its name, and only then are old backups deleted. Standard output cannot be read back,
- * so the data is verified as it is written. The last bytes are held back until the verification has
- * succeeded. Memory use does not depend on the size of the backup.
+ * does it get its name, and only then are old backups deleted.
+ *
+ * A backup to standard output cannot be read back, so it is verified while it is written. Its last
+ * bytes are written only after the verification has succeeded.
+ *
+ * Memory use does not depend on the size of the backup.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
 #define METASTORE_SUPERVISOR_CTL_BACKUP_JOB_H
@@ -20,9 +23,8 @@
 struct backup_options {
     const char *file;
     const char *dir;
-    const char
-        *source;   /* With `dir`, the source in the file's name (supervisor/backup/series.h). */
-    uint64_t keep; /* With `dir`, the number of backups to keep, or 0 for all. */
+    const char *source;  /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
+    uint64_t keep;       /* With `dir`, the number of backups to keep, or 0 for all. */
     const char *wal_dir; /* The node's --wal-dir, whose disk must not be filled, or NULL. */
     const struct ms_cluster_keys *keys;
     bool is_sandboxed; /* True to verify the backup in a sandbox. */

@@ -17,7 +17,7 @@ static int add_positional(struct arguments *arguments, char *arg, struct ms_err 
     return MS_OK;
 }
 
-/* Copies a credential to *out, and erases its password from the original. */
+/* Points *out to a copy of `text`. If `text` contains a password, then erases it from `text`. */
 static int move_credential(struct arguments *arguments, enum option_credential kind, char *text,
                            char **out, struct ms_err *err)
 {

@@ -46,8 +46,8 @@ static int store(char dst[static CREDENTIALS_TEXT_BYTES], const char *text, size
 }
 
 /*
- * Stores the user name, which ends at `colon` unless that is NULL. Also disables core dumps, to
- * protect the password.
+ * Stores the user name, and disables core dumps to protect the password. The name is the part of
+ * `user` before `colon`, or all of `user` if `colon` is NULL.
  */
 static int begin(struct credentials *out, const char *user, const char *colon, struct ms_err *err)
 {
@@ -147,7 +147,10 @@ static int prompt_for(int terminal, const char *what, const char *user,
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         (void)sigaddset(&stops, numbers[i]);
     }
-    /* A signal that was already blocked would stay pending and interrupt every prompt. */
+    /*
+     * Remove the signals that are already blocked from `stops`. Such a signal is never delivered,
+     * so it would stay pending and interrupt the prompt again on every retry.
+     */
     (void)sigprocmask(SIG_BLOCK, NULL, &before);
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         if (sigismember(&before, numbers[i]) == 1) {

@@ -139,8 +139,8 @@ struct option_row {
     option_set excludes; /* Set of options that cannot be combined with this option. */
     enum option_credential credential;
     /*
-     * If not NULL, this row applies only after the name of this command. It then takes precedence
-     * over a later row with the same flag.
+     * If not NULL, the option is recognized only if it follows this command name on the command
+     * line. If several rows match the same flag, the first one is used.
      */
     const char *command;
 };

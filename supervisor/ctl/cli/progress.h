@@ -24,7 +24,10 @@ struct progress {
 /* Initializes progress and starts its timer. */
 void progress_begin(struct progress *progress);
 
-/* If standard error is not a terminal, writes a line of progress every few seconds from now on. */
+/*
+ * Enables progress output when standard error is not a terminal. A new line is then written every
+ * few seconds.
+ */
 void progress_log(struct progress *progress);
 
 /*

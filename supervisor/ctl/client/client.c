@@ -349,7 +349,10 @@ static int verify_endpoint(struct client *client, const struct call *call, struc
     const int rc =
         client->endpoint_verified ? MS_OK : call_node(client, probe_of(client), until, err);
 
-    /* A learner rejects the health check, but it forwards membership changes to the leader. */
+    /*
+     * Accept a learner as the endpoint for a membership change. Although it rejects the health
+     * check, it forwards the change to the leader.
+     */
     if (rc == MS_EUNAVAILABLE && call->method == V3_CALL_CHANGE_MEMBER &&
         message_error_has(err, "not supported for learner")) {
         return MS_OK;

@@ -25,7 +25,10 @@
 /* The HTTP/2 flow control window, which limits the response data in transit. */
 #define WINDOW_BYTES (16 << 20)
 
-/* Size of one read or write. It exceeds a TLS record, so OpenSSL never holds back any data. */
+/*
+ * Size of one read or write. It is larger than a TLS record, so a read never leaves part of a
+ * decrypted record in OpenSSL's buffer.
+ */
 #define CHUNK_BYTES 65536
 
 #define STATUS_TEXT_BYTES 480
@@ -347,9 +350,9 @@ static bool create_session(struct grpc_channel *channel)
 }
 
 /*
- * Returns true if the channel can start a call. First reads any pending input, to detect whether
- * the server has closed the connection. A write request that was sent on a closed connection would
- * have an unknown outcome.
+ * Returns true if the channel can start a call. Reads pending input first, to notice if the server
+ * has closed the connection. Otherwise a put or delete could be sent on the closed connection and
+ * fail, and the client could not tell whether the server had executed it.
  */
 static bool is_usable(struct grpc_channel *channel)
 {
@@ -498,7 +501,7 @@ static bool has_succeeded(const struct grpc_call *call)
     return !is_active(call) && call->has_status && call->status == 0;
 }
 
-/* Returns the error of a call that has ended and has no message to deliver. */
+/* Returns an error that explains why the call ended without the expected response message. */
 static int explain_end(const struct grpc_call *call, struct ms_err *err)
 {
     if (call->has_status && call->status != 0) {

@@ -17,7 +17,7 @@
 struct grpc_channel;
 struct grpc_call;
 
-/* The start of a call. grpc_begin() copies everything that it needs. */
+/* Parameters for starting a gRPC call. grpc_begin() copies everything that it needs. */
 struct grpc_request {
     enum v3_call_id method;
     const void *message;

@@ -44,8 +44,8 @@ static int extend(struct client_lease *lease, struct client *client, enum v3_cal
 int client_lease_grant(struct client_lease *lease, struct client *client, struct ms_err *err)
 {
     /*
-     * Find a working node first. The client counts the TTL from the start of the lease request, so
-     * a failover during that request would use up part of the TTL.
+     * Find a working node before requesting the lease. The client counts the TTL from the moment
+     * that it starts the request, so time spent on trying dead nodes would shorten the lease.
      */
     int rc = client->endpoint_verified ? MS_OK : client_find_node(client, err);
 

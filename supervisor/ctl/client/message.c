@@ -11,7 +11,7 @@
 #include "common/v3/json.h"
 #include "common/v3/proto.h"
 
-/* The gRPC status codes with which a server can report that it rejected a request. */
+/* The gRPC status codes that a server uses to reject a request. */
 enum code {
     CODE_INVALID_ARGUMENT = 3,
     CODE_NOT_FOUND = 5,

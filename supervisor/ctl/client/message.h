@@ -21,7 +21,7 @@
 #include "common/v3/schema.h"
 #include "supervisor/ctl/client/bytes.h"
 
-/* A message as a struct, with its memory. Zero-initialize it. */
+/* An API message in decoded form, and the arena that holds its fields. Zero-initialize it. */
 struct message {
     const struct v3_type *type;
     void *fields; /* A struct of common/v3/messages.h, or NULL. */

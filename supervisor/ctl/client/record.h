@@ -63,7 +63,7 @@ json_t *record_to_json(const struct record *record, bool with_value);
 
 /* One line of an export. */
 struct record_line {
-    struct record record; /* Has an empty key only in the single line of an empty export. */
+    struct record record; /* The key is empty only if the export contains no keys. */
     uint64_t ttl_s;
     bool starts_export; /* True if the line has the field RECORD_EXPORT_KEYS. */
     uint64_t export_keys;

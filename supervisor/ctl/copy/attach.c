@@ -8,10 +8,13 @@
 
 #define DEMOTE_ADVICE "run \"metastorectl mirror demote --from URLS\" on it first"
 
-/* The history check compares at most this many changes of the last copied revision. */
+/* Maximum number of changes that compare_last_changes() compares between source and standby. */
 #define CHANGES_COMPARED_MAX 16
 
-/* Some revisions have no changes. The history check therefore waits for them only this long. */
+/*
+ * How long compare_last_changes() waits for the watch events of a revision. A limit is needed
+ * because some revisions have no events.
+ */
 #define CHANGES_WAIT_MS 2000
 
 static int reject_diverged(uint64_t revision, struct ms_err *err)
@@ -84,8 +87,8 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
 }
 
 /*
- * Rejects a source that is the target itself or another standby. A standby could be copying from
- * the target, or its data could be incomplete.
+ * Fails if the source cluster is the target cluster itself, or is a standby. A standby is unsafe as
+ * a source, because it could have incomplete data or be copying from the target.
  */
 static int check_source(struct client *client, const struct copy_standby *target,
                         uint64_t source_id, struct ms_err *err)
@@ -100,9 +103,9 @@ static int check_source(struct client *client, const struct copy_standby *target
     const int rc = copy_standby_read(client, &source, err);
 
     /*
-     * Accept a source whose standby state cannot be read. That happens if the source is etcd, if
-     * the user lacks the root role, or if the source's disk is full. The last two cases are errors
-     * if the source may be the target.
+     * Skip the check if the source cannot report its standby state. etcd never can (MS_EVERSION).
+     * metastore cannot if the user lacks the root role or the disk is full. Those two errors are
+     * ignored only if the source is known not to be the target.
      */
     if (rc == MS_EVERSION || ((rc == MS_EPERM || rc == MS_EINVAL) && !may_be_target)) {
         return MS_OK;
@@ -138,7 +141,7 @@ int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, stru
         return copier_check_distinct(copier, err);
     }
     rc = check_source(copier->source.client, &target, source.cluster_id, err);
-    /* During a switchover, the future source is still a standby. */
+    /* MS_EBUSY means that the source is itself a standby, which is normal during a switchover. */
     return rc == MS_EBUSY ? MS_OK : rc;
 }
 
@@ -150,8 +153,8 @@ int copy_attach(struct copy_attachment *attachment, struct ms_err *err)
     struct copy_standby target = {.revision = 0};
     struct page source = {.revision = 0};
     /*
-     * Read the target first, so that a mirror that has lost the standby to a promotion or to
-     * another mirror stops even if the source is unreachable.
+     * This mirror must stop if the standby was promoted or taken over by another mirror. Check the
+     * standby before contacting the source, so that the mirror stops even if the source is down.
      */
     int rc = copy_standby_read(copier->sink.client, &target, err);
 
@@ -227,7 +230,8 @@ static int compare_change(struct client *target, const struct record *change, bo
 }
 
 /*
- * Checks that the standby has the changes that the source now reports for the last copied revision.
+ * Reads the changes of the last copied revision from the source again, and compares them with the
+ * standby's data. Sets *is_same to false if they differ.
  */
 static int compare_last_changes(struct copier *copier, bool *is_same, struct ms_err *err)
 {

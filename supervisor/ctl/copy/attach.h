@@ -13,12 +13,13 @@ struct copy_attachment {
     struct copier *copier;
     uint64_t mirror_id;
     bool was_attached;  /* True once this mirror has been attached. */
-    uint64_t synced_ms; /* The standby's ms_standby.synced_ms at the last attachment. */
+    uint64_t synced_ms; /* Copy of ms_standby.synced_ms, read when the mirror last attached. */
 };
 
 /*
- * Reads the cluster ID of a future source, and leaves the standby state unchanged. Returns
- * MS_EUSAGE if the source is the target itself, or the errors of copy_standby_call().
+ * Reads the source's cluster ID without attaching the mirror or changing the standby state. Returns
+ * MS_EUSAGE if the source and the target are the same cluster. May also return the errors of
+ * copy_standby_call().
  */
 int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, struct ms_err *err);
 

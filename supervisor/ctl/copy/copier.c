@@ -23,8 +23,8 @@
 #define PAGE_ATTEMPTS_MAX 20
 
 /*
- * The source's leases are listed at this interval. With many leases, the interval is
- * LEASE_SYNC_FACTOR times as long as the listing takes.
+ * The pause between two listings of the source's leases is LEASE_SYNC_FACTOR times the duration of
+ * the last listing, but at least LEASE_SYNC_MS.
  */
 #define LEASE_SYNC_MS     1000
 #define LEASE_SYNC_FACTOR 10
@@ -51,18 +51,20 @@ void copier_fini(struct copier *copier)
 bool copier_can_recover(int status)
 {
     /*
-     * MS_ENOENT means that the target has lost a lease. MS_ERANGE means that a batch of changes was
-     * too large.
+     * Two of the recoverable errors have a special meaning here: MS_ENOENT (the target has lost a
+     * lease) and MS_ERANGE (a batch of changes was too large).
      */
     return status == MS_ETIMEDOUT || status == MS_ECOMPACTED || status == MS_ENOENT ||
            status == MS_ERANGE;
 }
 
 /*
- * If the source were the target, each copied change would appear as a new change in the source and
- * be copied again forever. Two different clusters can have the same id, because the id is derived
- * from the peer URLs. If the ids are equal, this function grants a lease in the target and checks
- * that the source does not have it.
+ * Checks that the source and the target are different clusters. Copying a cluster into itself would
+ * never end, because each copied change would be copied again.
+ *
+ * Equal cluster ids prove nothing, because two clusters with the same peer URLs can have the same
+ * id. If the ids are equal, this function grants a lease in the target and checks that the lease
+ * does not appear in the source.
  */
 int copier_check_distinct(struct copier *copier, struct ms_err *err)
 {
@@ -175,8 +177,9 @@ static int receive(struct copier *copier, uint64_t wait_ms, struct ms_err *err)
             continue;
         }
         /*
-         * Skip the revisions that check_equal() has already accounted for. It can advance
-         * copier->revision past undelivered changes that cancel each other out.
+         * Skip the changes up to copier->revision, which the target already reflects. The watch can
+         * still deliver them, because check_equal() advances copier->revision to the source's
+         * revision when it finds that both stores are equal.
          */
         if (revision > copier->revision) {
             rc = add_changes(copier, &changes->at[first], end - first, err);
@@ -223,9 +226,10 @@ static int check_equal(struct copier *copier, struct ms_err *err)
 {
     struct client *client = copier->source.client;
     /*
-     * Avoid the search for newer keys if possible, because it makes etcd load every value. Without
-     * a prefix, the watch normally reaches the source's revision by itself. In that case, search
-     * only after the watch has been quiet for a long time.
+     * Searching the source for keys newer than copier->revision is expensive, because etcd loads
+     * every value. A copy without a prefix rarely needs the search, because its watch sees every
+     * write and so reaches the source's revision. Such a copy searches only after the watch has
+     * been quiet for a long time.
      */
     const bool may_search =
         copier->source.prefix.len_bytes > 0 || quiet_ms(copier) > client->options.timeout_ms / 2;
@@ -252,7 +256,8 @@ static int check_equal(struct copier *copier, struct ms_err *err)
     } else if (rc == MS_OK && source.revision == copier->revision) {
         /*
          * The key counts differ. Either another client writes to the target, or a lease has expired
-         * there. Renew the leases to detect an expired lease, because a new copy can repair that.
+         * there and its keys were deleted. To find out which, renew the leases now: renewing an
+         * expired lease fails with MS_ENOENT. Copying again can repair only that case.
          */
         copier->leases.renew_at = ms_clock_now();
         rc = copy_leases_hold(&copier->leases, err);
@@ -274,8 +279,8 @@ static bool should_check_equal(struct copier *copier)
         return !copier->is_equal && quiet_ms(copier) >= QUIET_MS;
     }
     /*
-     * A mirror runs all the time, so it must avoid check_equal(), which counts all keys. It needs
-     * the check only if the source's revision has advanced but the watch has delivered no change.
+     * check_equal() is expensive, because it counts all keys. A mirror therefore runs it only if
+     * the source's revision has advanced but the watch has delivered no change for pause_ms.
      */
     if (copier->sink.position.source_revision <= copier->revision || quiet_ms(copier) <= pause_ms ||
         !client_has_passed(copier->compare_at)) {
@@ -412,7 +417,10 @@ static int compare_page(const struct walk *walk, struct scan *target, struct ms_
     return rc;
 }
 
-/* Applies the changes that have arrived, and reads the next page at the resulting revision. */
+/*
+ * Copies the changes that the watch has delivered so far. Then reads the next page of source keys
+ * at copier->revision, the revision that the copy has reached.
+ */
 static int read_page(struct copier *copier, struct scan *scan, struct ms_err *err)
 {
     int rc = drain(copier, 0, err);
@@ -451,7 +459,7 @@ static void advance_position(struct copier *copier, const struct page *page)
 static int walk_page(struct copier *copier, struct walk *walk, struct ms_err *err)
 {
     const struct records *page = &walk->source.page.records;
-    /* The source's request always starts at the first key that has not been read. */
+    /* Scan the target from the key at which the source's next page starts. */
     json_t *range = message_with(message_prefix(copier->source.prefix), "key",
                                  json_incref(json_object_get(walk->source.request, "key")));
     json_t *end;
@@ -514,14 +522,20 @@ static int fix_difference(void *ctx, const struct record *change, struct ms_err 
 
 static int copy_all_leases(struct copier *copier, struct ms_err *err)
 {
-    /* An import leaves the target's own leases alone, but a standby must not keep any. */
+    /*
+     * A standby must have only the source's leases. Treat its existing leases as copies, so that
+     * sync_leases() checks them against the source. An import ignores the target's existing leases.
+     */
     const int rc = copier->sink.is_mirror ? copy_leases_adopt(&copier->leases, err) : MS_OK;
 
     copier->activity = (struct copier_activity){.what = "copying", .unit = "leases"};
     return rc == MS_OK ? sync_leases(copier, err) : rc;
 }
 
-/* Starts to watch the source after sink.position, and copies the keys that are not copied yet. */
+/*
+ * Starts watching the source for changes after the revision in sink.position. If the copy of the
+ * existing keys is incomplete, also copies the remaining keys.
+ */
 static int watch_and_walk(struct copier *copier, struct ms_err *err)
 {
     struct walk walk = {.on_difference = fix_difference,

@@ -27,7 +27,9 @@ struct copier {
      * in the sink.
      */
     uint64_t revision;
-    /* True if the target had caught up with the source, and no key has changed since. */
+    /*
+     * Set when check_equal() finds that the target matches the source. Cleared when a key changes.
+     */
     bool is_equal;
     uint64_t keys; /* Number of keys in the target when they were last counted. */
     struct copier_activity activity;
@@ -39,7 +41,7 @@ struct copier {
     struct copy_sink sink;
     struct copy_leases leases;
     struct client_watcher watcher;
-    /* During the copy, the first key that has not been walked, in base64. Otherwise NULL. */
+    /* The first key that has not been copied yet, in base64. NULL if no copy is in progress. */
     json_t *copied_end;
     struct ms_instant changed_at; /* When the watch last delivered a change. */
     struct ms_instant sync_leases_at;
@@ -52,7 +54,10 @@ void copier_init(struct copier *copier, const struct copy_source *source, struct
 /* Frees the copier's memory, and discards changes that have not been written. */
 void copier_fini(struct copier *copier);
 
-/* Returns MS_EUSAGE if the source is the target. Do not call this if the target is a standby. */
+/*
+ * Returns MS_EUSAGE if the source and the target are the same cluster. The check may grant a lease
+ * in the target, so do not call it on a standby, which is read-only.
+ */
 int copier_check_distinct(struct copier *copier, struct ms_err *err);
 
 /* Counts the target's keys in the copied range, and stores the result in copier->keys. */
@@ -65,8 +70,8 @@ int copier_count(struct copier *copier, struct ms_err *err);
 int copier_copy(struct copier *copier, struct ms_err *err);
 
 /*
- * An alternative to copier_copy() for a standby, which continues from sink.position. It copies only
- * the keys that an interrupted copy has not reached.
+ * Resumes copying to a standby from sink.position. Call it instead of copier_copy(). If an earlier
+ * copy was interrupted, only the remaining keys are copied.
  */
 int copier_resume(struct copier *copier, struct ms_err *err);
 

@@ -13,7 +13,8 @@
 
 /*
  * Prints one record. *last caches the most recent lease lookup, because consecutive keys often
- * share a lease. export_keys is 0 for all records but the first.
+ * share a lease. export_keys is the total number of keys in the export if this is the first record,
+ * and 0 otherwise.
  */
 static int export_record(struct command_context *ctx, const struct record *record,
                          uint64_t export_keys, struct client_lease *last, struct ms_err *err)

@@ -20,7 +20,10 @@
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/copy/lease_mirror.h"
 
-/* Up to this size, the copy of a pipe stays in memory and needs no writable directory. */
+/*
+ * Piped input is saved in a temporary file. Input below this size stays in memory, so it needs no
+ * writable directory.
+ */
 #define SPOOL_MEMORY_BYTES ((off_t)16 << 20)
 #define COPY_BYTES         65536
 
@@ -155,7 +158,7 @@ static int copy(int from, int to, off_t *size_bytes, off_t limit_bytes, struct m
     return MS_OK;
 }
 
-/* Replaces the file *fd with an unnamed copy on disk. */
+/* Copies the in-memory file *fd to a temporary file on disk, and sets *fd to that file. */
 static int move_to_disk(int *fd, struct ms_err *err)
 {
     const char *variable = getenv("TMPDIR");

@@ -16,8 +16,8 @@
 #define HOLD_TIMEOUTS 6
 
 /*
- * etcd serves a TTL request only after it has applied its backlog, which can take longer than a
- * request's timeout while many leases expire. A batch of these requests gets this many attempts.
+ * Maximum number of attempts to read a batch of TTLs. These requests can time out while many leases
+ * are expiring, because etcd applies all pending entries before it responds.
  */
 #define TTL_ATTEMPTS_MAX 6
 
@@ -26,14 +26,18 @@ _Static_assert(MS_IMPORT_ITEMS_MAX <= CLIENT_REQUESTS_MAX, "the TTLs of a batch 
 struct lease {
     struct ms_id_node node;
     /*
-     * 0 if the lease was found in the target (copy_leases_adopt()) and has not been copied since.
+     * The TTL with which the lease was copied. A lease that already existed in the target
+     * (copy_leases_adopt()) has 0 here until it is copied again.
      */
     uint64_t ttl_s;
     /* The last round of copy_leases_sync() in which the source had the lease. */
     uint64_t seen_round;
-    /* A revision of the source by which the lease had ended, or 0 if the lease may still exist. */
+    /*
+     * The source's revision when the lease was found to have ended, or 0 if the lease may still
+     * exist.
+     */
     uint64_t ended_by;
-    /* True if the lease had already ended when it was copied, so that its TTL is unknown. */
+    /* True if the real TTL is unknown, because the source no longer had the lease at copy time. */
     bool is_placeholder;
 };
 
@@ -215,7 +219,7 @@ int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, s
 /* ---- requests for all leases ---- */
 
 struct selection {
-    /* Template for the items. It supplies their `hold` and `action`. */
+    /* Supplies the `hold` and `action` fields of every element of `items`. */
     struct v3_import_lease like;
     uint64_t ended_by; /* If not 0, selects only leases that ended by this revision. */
     struct v3_import_lease *items;
@@ -319,8 +323,9 @@ static int ask_for_each(struct copy_leases *leases, struct ms_err *err)
 }
 
 /*
- * Marks the leases in `ids` that are already copied as seen in this round. Moves the ids that must
- * still be copied to the front, and returns their number.
+ * Processes the lease ids that the source has listed. For each lease that is already copied,
+ * records in seen_round that it still exists. Moves the ids that must still be copied to the front
+ * of `ids`, and returns their number.
  */
 static size_t note_listed(struct copy_leases *leases, uint64_t *ids, size_t count)
 {
@@ -379,8 +384,8 @@ int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, 
     }
     free(ids);
     /*
-     * Read the source's current revision. The source has deleted the keys of all ended leases by
-     * this revision.
+     * Record the source's current revision in each lease that has just ended. At that revision, the
+     * lease's keys no longer exist in the source.
      */
     if (rc == MS_OK) {
         rc = copy_source_probe(leases->source, &now, err);

@@ -2,10 +2,10 @@
  * Copies leases with their ids and TTLs, so that their holders can go on renewing them in the
  * target. The functions return the same errors as client_call().
  *
- * Until the holders move to the target, they renew their leases only in the source. Meanwhile this
- * module "holds" the copied leases: it gives each at least a minute to live, whatever its TTL, and
- * renews all of them in a few large requests. Short leases thus cost no more than long ones. The
- * leases of a standby never expire, so they are not held.
+ * Until clients move to the target, they renew their leases only in the source. This module
+ * therefore keeps the copies alive, which the code calls "holding" them. It gives each copy at
+ * least a minute to live, so that short leases need no extra renewals, and renews all copies in a
+ * few large requests. The leases of a standby never expire, so they need no renewal.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
 #define METASTORE_SUPERVISOR_CTL_COPY_LEASES_H
@@ -17,7 +17,7 @@
 struct copy_leases {
     const struct copy_source *source;
     struct copy_sink *sink;
-    /* The copied leases. The target's limit on leases also limits this table. */
+    /* The copied leases. There can be no more of them than the target cluster accepts. */
     struct ms_hash_table table;
     size_t ended_count; /* Number of copied leases that no longer exist in the source. */
     uint64_t round;     /* Number of calls of copy_leases_sync(). */
@@ -42,8 +42,9 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err);
 int copy_leases_ensure(struct copy_leases *leases, const struct records *keys, struct ms_err *err);
 
 /*
- * Finds the copied leases that have ended in the source. Unless the source is limited to a prefix,
- * also copies all new leases, and reports the progress of that work.
+ * Checks which of the copied leases no longer exist in the source, and marks them as ended. If the
+ * whole key space is being copied rather than a prefix, also copies the source's new leases, and
+ * reports progress to on_progress.
  */
 int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, void *ctx,
                      struct ms_err *err);
@@ -55,8 +56,8 @@ int copy_leases_sync(struct copy_leases *leases, copy_progress_fn *on_progress, 
 int copy_leases_remove_ended(struct copy_leases *leases, uint64_t revision, struct ms_err *err);
 
 /*
- * Renews the copied leases if that is due. Returns MS_ENOENT if one has expired in the target,
- * which has then deleted its keys.
+ * Renews the copied leases in the target when a renewal is due. Returns MS_ENOENT if a lease has
+ * already expired there, which means that the lease's keys have been deleted.
  */
 int copy_leases_hold(struct copy_leases *leases, struct ms_err *err);
 

@@ -36,7 +36,7 @@ struct migration {
      * completely for the first time.
      */
     int signal_fd;
-    bool is_stopping; /* True once there is no need to follow the source any longer. */
+    bool is_stopping; /* True if the command should stop waiting for source changes. */
     bool is_idle;     /* True while the command waits for changes after printing "equal". */
     uint64_t differences;
 };
@@ -236,7 +236,10 @@ static int run(struct migration *migration, struct ms_err *err)
     if (rc == MS_OK) {
         rc = copy_follow_and_finish(migration, err);
     }
-    /* Enable authentication last, because the import may have no credentials for the target. */
+    /*
+     * Enable authentication on the target last. From then on the target requires credentials, which
+     * this command may not have.
+     */
     if (rc == MS_OK) {
         rc = copy_users_enable(&migration->users, err);
     }

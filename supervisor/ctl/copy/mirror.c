@@ -25,7 +25,7 @@
  */
 #define SAMPLES_MAX 256
 
-/* The pause after a failure doubles from the first value to the second. */
+/* The pause before a retry starts at BACKOFF_MS_MIN and doubles up to BACKOFF_MS_MAX. */
 #define BACKOFF_MS_MIN 100
 #define BACKOFF_MS_MAX 5000
 
@@ -33,9 +33,11 @@
 #define ONCE_ATTEMPTS_MAX 5
 
 /*
- * The source's auth revision is read every USERS_CHECK_MS. If the source has no auth revision, its
- * users and roles are copied every USERS_COPY_MS. After a copy, the pause is at least
- * USERS_PAUSE_FACTOR times as long as the copy took, because no keys are copied during that time.
+ * Users and roles are copied when the source's auth revision changes, which is checked every
+ * USERS_CHECK_MS. If the source reports no auth revision, they are copied every USERS_COPY_MS.
+ *
+ * Copying them holds up the mirroring of keys. The next copy therefore waits at least
+ * USERS_PAUSE_FACTOR times as long as the last one took.
  */
 #define USERS_CHECK_MS     1000
 #define USERS_COPY_MS      60000
@@ -159,8 +161,9 @@ static void add_sample(struct mirror *mirror, struct sample sample)
 }
 
 /*
- * Removes the samples whose revision the standby has reached. Returns the lag, which is the age of
- * the newest removed sample, or COPY_SINK_LAG_UNKNOWN if none was removed.
+ * Returns the standby's lag. A sample records the source's revision at some time. The lag is the
+ * age of the newest sample that the standby has caught up with, or COPY_SINK_LAG_UNKNOWN if there
+ * is none. That sample and all older ones are removed.
  */
 static uint64_t take_lag_ms(struct mirror *mirror)
 {
@@ -178,7 +181,10 @@ static uint64_t take_lag_ms(struct mirror *mirror)
     return lag_ms;
 }
 
-/* Stores the position and the lag in the standby. No changes may be pending. */
+/*
+ * Records in the standby how far the mirror has got and how far it lags behind the source. All
+ * received changes must already have been written.
+ */
 static int heartbeat(struct mirror *mirror, struct ms_err *err)
 {
     struct copier *copier = &mirror->copier;
@@ -219,8 +225,8 @@ static int on_page(void *ctx, struct ms_err *err)
     struct mirror *mirror = ctx;
 
     /*
-     * The full copy is under way. After a failure, the next attempt can resume it instead of
-     * starting over.
+     * The full copy has begun. Clear needs_copy, so that a retry resumes this copy instead of
+     * starting a new one.
      */
     mirror->needs_copy = false;
     return client_has_passed(mirror->heartbeat_at) ? heartbeat(mirror, err) : MS_OK;
@@ -275,8 +281,8 @@ static int sync_users(struct mirror *mirror, struct ms_err *err)
 /* ---- one attempt ---- */
 
 /*
- * Attaches to the standby and copies the users and leases. Also copies the keys, unless following
- * the source's changes is enough to catch up.
+ * Attaches to the standby and copies the users and leases. Copies the keys too if the standby
+ * cannot catch up just by replaying the source's changes.
  */
 static int start(struct mirror *mirror, struct ms_err *err)
 {
@@ -300,7 +306,10 @@ static int start(struct mirror *mirror, struct ms_err *err)
         mirror->needs_copy = true;
         rc = MS_OK;
     }
-    /* Users come first, so that the standby never serves keys without authentication. */
+    /*
+     * Copy the users before the keys. Otherwise the standby could serve the keys before
+     * authentication is enabled on it.
+     */
     if (rc == MS_OK) {
         rc = sync_users(mirror, err);
     }
@@ -352,8 +361,9 @@ static bool is_permanent(int status, const struct ms_err *err)
 {
     if (status == MS_EINVAL) {
         /*
-         * A full or corrupt cluster accepts writes again after it has been repaired. The error of a
-         * login includes a host name, which can contain these words.
+         * Retry after "space" and "corrupt" errors, because the cluster can recover from them. Test
+         * for a failed login first, because its message includes a host name, which could contain
+         * either word.
          */
         return message_error_has(err, "authentication failed") ||
                (!message_error_has(err, "space") && !message_error_has(err, "corrupt"));
@@ -456,8 +466,9 @@ int ctl_mirror(struct command_context *ctx, struct ms_err *err)
     copier_fini(&mirror.copier);
     client_fini(&mirror.source.client);
     /*
-     * Report MS_EEXIST with the exit status of MS_EBUSY, which tells a service manager that a
-     * restart would not help.
+     * MS_EEXIST means that the standby was promoted, demoted or taken over by another mirror, so
+     * restarting this mirror would not help. Return MS_EBUSY, whose exit status tells a service
+     * manager not to restart it.
      */
     return rc == MS_EEXIST ? MS_EBUSY : rc;
 }

@@ -10,8 +10,9 @@
 #include "supervisor/ctl/copy/auth_calls.h"
 
 /*
- * The floor, which is the target's minimum revision, is a multiple of this number. The floor
- * therefore changes rarely, and an import that is resumed chooses the same floor as before.
+ * The target's revision is raised to a minimum (the floor) that lies above the source's revision.
+ * The floor is rounded to a multiple of this number, so that it rarely changes as the source's
+ * revision grows. A resumed import thus chooses the same floor as before.
  */
 #define FLOOR_STEP UINT64_C(1000000000)
 
@@ -26,10 +27,10 @@ void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
     const uint64_t floor = (source_revision / FLOOR_STEP + 2) * FLOOR_STEP;
     const uint64_t by_clock = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
     /*
-     * A restore or a promotion derives the cluster's revision from the current time (by_clock). If
-     * the source's revision is close to by_clock, the usual floor would put the standby hours ahead
-     * of the clock. Restoring a backup later would then move the revision backward. Use a smaller
-     * margin in that case.
+     * Keep a standby's revision close to by_clock, the revision that a restore would derive from
+     * the current time. If the standby were far above by_clock, restoring a backup would move its
+     * revision backward. `floor` can be hours ahead of the clock, so use a lower value unless the
+     * source itself is that far ahead.
      */
     const bool must_follow_clock =
         sink->is_mirror && floor > by_clock && source_revision < by_clock + FLOOR_STEP;
@@ -189,9 +190,9 @@ static size_t count_fitting(const struct v3_key_value *kvs, size_t count)
 }
 
 /*
- * Writes sorted keys. Uses smaller requests if the target rejects one as too large. If a standby
- * needs several requests, it stores their keys until the last request arrives, and then applies all
- * of them atomically.
+ * Writes sorted keys, in as many requests as necessary. If the target rejects a request as too
+ * large, retries with fewer keys. A standby applies the keys of all the requests atomically when
+ * the last request arrives.
  */
 static int write_keys(struct copy_sink *sink, struct v3_key_value *kvs, size_t count,
                       struct ms_err *err)
@@ -218,7 +219,10 @@ static int write_keys(struct copy_sink *sink, struct v3_key_value *kvs, size_t c
     return rc;
 }
 
-/* Writes the last pending change of each key. Both arrays have space for all pending changes. */
+/*
+ * Writes the last pending change of each key. `sorted` and `kvs` are scratch arrays with one
+ * element per pending change.
+ */
 static int write_pending(struct copy_sink *sink, const struct record **sorted,
                          struct v3_key_value *kvs, struct ms_err *err)
 {

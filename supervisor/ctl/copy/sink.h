@@ -19,43 +19,47 @@ struct copy_sink {
     size_t pending_bytes;
     json_t *deleted; /* The set of keys that a pending change deletes. */
 
-    /* The following fields are set only if the target is a standby. */
+    /* is_mirror is true if the target is a standby. Only then are `epoch` and `position` set. */
     bool is_mirror;
     uint64_t epoch;
-    /* The position that the standby has once the pending changes are written. */
+    /* How far the copy has progressed, including the pending changes. Stored in the standby. */
     struct ms_standby_position position;
 };
 
 #define COPY_SINK_LAG_UNKNOWN UINT64_MAX
 
 /*
- * Records that the source has reached source_revision. From the next write on, the target's
- * revisions are higher than source_revision, normally by at least a billion.
+ * Makes the next write raise the target's revision above source_revision, the source's current
+ * revision. The target normally gets a margin of at least a billion revisions.
  */
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
 
-/* Raises the target's revision, and stores a standby's position. No changes may be pending. */
+/*
+ * Raises the target's revision to at least sink->floor. If the target is a standby, also stores
+ * sink->position there. sink->pending must be empty.
+ */
 int copy_sink_raise(struct copy_sink *sink, struct ms_err *err);
 
 /*
- * Like copy_sink_raise(), but only for a standby. Also records that the standby has all changes
- * that the source had made lag_ms ago, unless lag_ms is COPY_SINK_LAG_UNKNOWN.
+ * Does what copy_sink_raise() does, and also records that the standby is at most lag_ms behind the
+ * source. Pass COPY_SINK_LAG_UNKNOWN to record no lag. The target must be a standby.
  */
 int copy_sink_report(struct copy_sink *sink, uint64_t lag_ms, struct ms_err *err);
 
-/* Returns true if the changes can share one write with the pending changes. */
+/* Returns true if `changes` and the sink's pending changes can be sent in a single write. */
 bool copy_sink_fits(const struct copy_sink *sink, const struct record *changes, size_t count);
 
 /*
- * Appends a copy of `change` to the pending changes. Unless no changes are pending, the caller must
- * first check with copy_sink_fits() that this change and any others to be written with it fit.
+ * Appends a copy of `change` to the pending changes. If changes are already pending, first call
+ * copy_sink_fits() with `change` and all other changes that must be in the same write.
  */
 int copy_sink_add(struct copy_sink *sink, const struct record *change, struct ms_err *err);
 
 /*
- * Writes the last pending change of each key. No changes are pending afterwards, even on error. In
- * a standby, the write is always atomic. In another target, it is atomic only if it fits in one
- * request. If the target cannot store a key, the error names that key.
+ * Writes the pending changes to the target. If a key has changed several times, only its last
+ * change is written. The pending changes are cleared even on error. The write is atomic if the
+ * target is a standby, or if the changes fit in one request. If the target cannot store a key, the
+ * error names that key.
  *
  *   MS_ENOENT  The target lacks the lease of a key.
  *   MS_ERANGE  The target is a standby, and the changes exceed MS_STANDBY_STAGED_BYTES_MAX.

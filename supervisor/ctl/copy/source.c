@@ -40,7 +40,10 @@ int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, si
 {
     const struct v3_lease_leases_response *response;
     struct page now;
-    /* etcd lists the leases from local state. A linearizable read brings that state up to date. */
+    /*
+     * An etcd member lists leases from its local state, which may be stale. The probe is a
+     * linearizable read, so it makes the member catch up first.
+     */
     int rc = copy_source_probe(source, &now, err);
 
     if (rc == MS_OK) {
@@ -106,8 +109,8 @@ int copy_source_auth_revision(const struct copy_source *source, uint64_t *revisi
                                json_object(), &status, err);
 
     /*
-     * Add the "enabled" flag to the result, because etcd's auth revision does not change when
-     * authentication is enabled.
+     * *revision must change when authentication is turned on, but etcd's auth revision does not.
+     * Therefore store the "enabled" flag in the lowest bit.
      */
     *revision = 2 * message_get(status, "authRevision") + message_is(status, "enabled");
     json_decref(status);

@@ -1,5 +1,6 @@
 /*
- * Also implements the commands `metastorectl mirror promote` and `metastorectl mirror demote`.
+ * Implements standby.h and the commands `metastorectl mirror promote` and `metastorectl mirror
+ * demote`.
  */
 #include "supervisor/ctl/copy/standby.h"
 

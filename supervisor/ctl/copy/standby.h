@@ -23,7 +23,7 @@ struct copy_standby {
 int copy_standby_call(struct client *client, const struct ms_import *request,
                       struct copy_standby *out, struct ms_err *err);
 
-/* Like copy_standby_call(), for the action that changes nothing. */
+/* Reads the cluster's standby state into *out. Errors are those of copy_standby_call(). */
 int copy_standby_read(struct client *client, struct copy_standby *out, struct ms_err *err);
 
 /* Chooses a random value for ms_standby_position.mirror_id. Returns MS_EIO on failure. */

@@ -42,7 +42,10 @@ static void on_helper_warning(void *ctx, const struct ms_offline_response *event
     users->warn(users->ctx, event->text);
 }
 
-/* Replaces the snapshot in a file with the changes that create its users and roles. */
+/*
+ * Extracts the users and roles from the snapshot in the file `fd`. Overwrites the file with the
+ * result, a list of auth changes that would recreate them.
+ */
 static int extract_changes(struct copy_users *users, int fd, struct ms_err *err)
 {
     const struct offline_events events = {on_helper_progress, on_helper_warning, users, -1};
@@ -142,7 +145,10 @@ struct pass {
     json_t *grants;       /* The source's grants, as a set of grant_id() strings. */
 };
 
-/* Returns true if a user or role of the target may be overwritten or deleted. */
+/*
+ * Returns true if the target's user or role `name` may be overwritten or deleted. That is allowed
+ * if an earlier pass copied it (it is in old_names), or if may_replace is set.
+ */
 static bool may_change(const struct pass *pass, const json_t *old_names, const char *name)
 {
     return pass->users->may_replace || json_object_get(old_names, name) != NULL;
@@ -172,8 +178,8 @@ static json_t *grant_id(const struct ms_auth_change *change)
 }
 
 /*
- * Revokes a role or a permission in the target. Does nothing if the source has the same grant,
- * because a client may be using it.
+ * Revokes a role or a permission in the target, unless the source also grants it. A client of the
+ * target may be relying on such a grant.
  */
 static int revoke_grant(const struct pass *pass, const struct ms_auth_change *change,
                         struct ms_err *err)
@@ -208,7 +214,10 @@ static int revoke_permissions(const struct pass *pass, const char *name, struct 
     return rc;
 }
 
-/* Creates a role, or removes the permissions of an existing role that the source's role lacks. */
+/*
+ * Creates a role in the target. If the role already exists and may be changed, revokes the
+ * permissions that it does not have in the source.
+ */
 static int add_role(const struct pass *pass, const char *name, struct ms_err *err)
 {
     struct copy_users *users = pass->users;
@@ -240,8 +249,8 @@ static bool has_root_role(const json_t *roles)
 }
 
 /*
- * If this command may be logged in to the target as the user `name` and needs that user's root
- * role, returns an explanation for a warning. Otherwise returns NULL.
+ * Checks whether this command's own access to the target might depend on the root role of the user
+ * `name`. If so, returns the reason as text for a warning. Otherwise returns NULL.
  */
 static const char *login_reason(const struct pass *pass, const char *name, const json_t *roles)
 {
@@ -414,8 +423,9 @@ static int delete_extra(const struct pass *pass, bool is_user, const char *name,
 }
 
 /*
- * Calls delete_extra() for each user, or each role, that only the target has. The names come from
- * the target, because an earlier run of the import may have created them.
+ * Calls delete_extra() for each user (or role, if is_user is false) that the target has and the
+ * source lacks. It asks the target for its full list, so that it also finds those left by an
+ * earlier run of the import.
  */
 static int delete_extras(const struct pass *pass, bool is_user, struct ms_err *err)
 {
@@ -456,7 +466,10 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     users->user_names = json_object();
     users->role_names = json_object();
     rc = rc == MS_OK ? collect_source(&pass, changes, err) : rc;
-    /* Delete first, because deleting the root role also revokes it from the copied users. */
+    /*
+     * Delete the extra users and roles before writing the copied ones. In the other order, deleting
+     * the root role would revoke it from users that were just copied.
+     */
     rc = rc == MS_OK ? delete_extras(&pass, true, err) : rc;
     rc = rc == MS_OK ? delete_extras(&pass, false, err) : rc;
     for (uint64_t done = 0; rc == MS_OK && buffer_take_frame(&changes, &encoded); done++) {
@@ -474,8 +487,9 @@ static int write_changes(struct copy_users *users, struct buffer changes, struct
     }
     if (rc != MS_OK) {
         /*
-         * This pass failed, so keep the names that earlier passes copied for the next attempt. If
-         * json_object_update() fails, that attempt warns about the names that were lost.
+         * This pass failed. The next pass still needs to know which users and roles were copied
+         * earlier, so put their names back. If a name is lost here, the next pass may skip that
+         * user or role with a warning.
          */
         (void)json_object_update(users->user_names, pass.old_users);
         (void)json_object_update(users->role_names, pass.old_roles);

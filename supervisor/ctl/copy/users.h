@@ -20,26 +20,29 @@ struct copy_users {
     void (*warn)(void *ctx, const char *text);
     void *ctx;
 
-    bool is_denied;       /* True if the source's user may not read the users and roles. */
+    /* True if this command lacks permission to read the source's users and roles. */
+    bool is_denied;
     bool source_has_auth; /* True if authentication is enabled in the source. */
     bool target_has_auth;
-    bool is_written;          /* True if `changes` were written to the target completely. */
+    bool is_written;          /* True once the target has everything in `changes`. */
     uint64_t auth_revision;   /* The source's auth revision at the last copy, or 0 if unknown. */
     uint64_t target_revision; /* The target's auth revision after the last copy. */
-    struct buffer changes;    /* The source's users and roles at the last copy. */
+    /* Encoded changes that recreate the source's users and roles, as last read. */
+    struct buffer changes;
     /*
-     * The names of the users and of the roles that were copied. A name maps to false if only the
-     * user's roles were copied, and to true otherwise.
+     * The copied users and roles, as JSON objects keyed by name. Each value is true, except for a
+     * user whose password was not copied.
      */
     json_t *user_names;
     json_t *role_names;
 };
 
 /*
- * Makes the target's users and roles equal to the source's. Does nothing if they have not changed
- * since the last call. Unless may_replace is set, changes only the users and roles that this module
- * created. Never takes away the access of root or of this command's own user. Warns about every
- * difference that remains.
+ * Copies the source's users and roles to the target, unless they are unchanged since the last call.
+ * Warns about every difference that remains afterwards.
+ *
+ * Users and roles that this module did not create are changed only if may_replace is set. Neither
+ * root nor the user that this command logs in as ever loses access.
  */
 int copy_users_sync(struct copy_users *users, struct ms_err *err);
 
