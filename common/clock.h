@@ -21,8 +21,8 @@ struct ms_instant ms_clock_now(void);
 uint64_t ms_clock_monotonic_us(void);
 
 /*
- * Returns CLOCK_REALTIME in milliseconds since the Unix epoch. Use it only for timestamps in logs
- * and files.
+ * Returns CLOCK_REALTIME in milliseconds since the Unix epoch. This clock can jump, so do not use
+ * it to measure durations.
  */
 uint64_t ms_clock_wall_ms(void);
 

@@ -1,7 +1,9 @@
 /*
  * Snapshot export and installation for the RocksDB engine.
  *
- * Export reads everything from one read view, which later writes do not affect.
+ * Export reads everything from one read view, which later writes do not affect. It first scans the
+ * versions in key order, and passes them to a sorter. It then scans the history, and takes each
+ * version from the sorter if possible.
  *
  * Installation stores each change as two rows, one in the `versions` column family and one in the
  * `history` column family. A separated value takes a third row. A snapshot also lists the revisions
@@ -11,9 +13,11 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "storaged/engine/version_record.h"
 #include "storaged/rocks/private.h"
+#include "storaged/rocks/row_sorter.h"
 
 /*
  * During snapshot installation, the write batch is written to RocksDB whenever it reaches this many
@@ -21,10 +25,14 @@
  */
 #define INSTALL_BYTES ((size_t)4 << 20)
 
+/* Memory for sorting the versions during an export, unless the node's memory limit is low. */
+#define SORTER_BYTES (UINT64_C(16) << 20)
+
 struct engine_snapshot {
     struct rocks_engine *engine;
     struct rocks_view *view;
     bool exported;
+    struct rocks_row_sorter *sorter; /* Exists only during the export. */
     struct engine_snapshot_info info;
 };
 
@@ -186,6 +194,7 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
     for (bool valid = rocks_iter_seek(iter, (const uint8_t *)"", 0); valid && rc == MS_OK;
          valid = rocks_iter_next(iter)) {
         struct rocks_version version;
+        struct rocks_slice row;
         size_t bytes = 0;
         const uint8_t *key = rocks_iter_key(iter, &bytes);
 
@@ -206,6 +215,8 @@ static int walk_keys(const struct engine_snapshot *snapshot, struct rocks_iter *
             at->revs[at->count] = version.rev;
         }
         at->count++;
+        row.data = rocks_iter_value(iter, &row.bytes);
+        rocks_row_sorter_add(snapshot->sorter, version.rev, row);
     }
     if (rc == MS_OK) {
         rc = rocks_iter_status(iter, err);
@@ -240,10 +251,17 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
                          struct rocks_iter *values, struct ms_change *found,
                          const struct engine_sink *sink, struct ms_err *err)
 {
+    const struct engine_rev rev = {.revision = found->kv.mod_revision, .sub = found->kv.sub};
+    struct rocks_value value = {0};
     struct engine_change change;
-    struct rocks_value value;
-    int rc = rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err);
+    struct rocks_slice row;
+    int rc = rocks_row_sorter_find(snapshot->sorter, rev, &row, err);
 
+    if (rc == MS_OK) {
+        rc = rocks_engine_decode_change(snapshot->engine, row, found, err);
+    } else if (rc == MS_ENOENT) {
+        rc = rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
@@ -313,16 +331,34 @@ int rocks_engine_snapshot_records(struct engine_snapshot *snapshot,
 int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                                  struct ms_err *err)
 {
+    const struct rocks_engine *engine = snapshot->engine;
+    const struct rocks_row_sorter_options options = {
+        .directory = rocks_directory(engine->db),
+        .memory_bytes = MIN(engine->batch_bytes_max, SORTER_BYTES),
+        .keep_free_bytes = engine->reserve_bytes + ROCKS_COMPACTION_BYTES,
+    };
     int rc;
 
     assert(!snapshot->exported);
     snapshot->exported = true;
+    snapshot->sorter = rocks_row_sorter_create(&options);
+    if (snapshot->sorter == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
+    }
     rc = rocks_engine_walk_records(snapshot->engine->db, snapshot->view,
                                    &(struct engine_record_range){0}, sink->record, sink->ctx, err);
     if (rc == MS_OK) {
         rc = export_keys(snapshot, sink, err);
     }
-    return rc == MS_OK ? export_history(snapshot, sink, err) : rc;
+    if (rc == MS_OK) {
+        rc = rocks_row_sorter_finish(snapshot->sorter, err);
+    }
+    if (rc == MS_OK) {
+        rc = export_history(snapshot, sink, err);
+    }
+    rocks_row_sorter_destroy(snapshot->sorter);
+    snapshot->sorter = NULL;
+    return rc;
 }
 
 /* ---- installation -------------------------------------------------------------------------- */
