@@ -168,7 +168,7 @@ Test(row_sorter, keeps_the_complete_runs_after_a_write_error)
 Test(row_sorter, detects_a_damaged_file)
 {
     struct rocks_slice row;
-    struct ms_err err;
+    struct ms_err why;
     uint8_t byte;
 
     fill((struct rocks_row_sorter_options){0}, ROWS);
@@ -176,7 +176,7 @@ Test(row_sorter, detects_a_damaged_file)
     byte ^= 1;
     cr_assert_eq(pwrite(temporary_file(), &byte, 1, 100000), 1);
     MUST(rocks_row_sorter_finish(sorter, err));
-    cr_assert_eq(rocks_row_sorter_find(sorter, rev_of(ROWS - 1), &row, &err), MS_EIO);
+    cr_assert_eq(rocks_row_sorter_find(sorter, rev_of(ROWS - 1), &row, &why), MS_EIO);
 }
 
 /* Hashes the store with an export whose sorter has the given amount of memory. */
