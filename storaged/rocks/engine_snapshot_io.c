@@ -32,6 +32,7 @@ struct engine_snapshot {
     struct rocks_engine *engine;
     struct rocks_view *view;
     bool exported;
+    struct rocks_row_sorter_options sorter_options;
     struct rocks_row_sorter *sorter; /* Exists only during the export. */
     struct engine_snapshot_info info;
 };
@@ -50,6 +51,15 @@ int rocks_engine_snapshot_begin(struct engine *base, struct engine_snapshot **ou
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
     snapshot->engine = engine;
+    /*
+     * The sorter leaves disk space for the engine and for the export's output. The repair of a
+     * diverged member needs the most: a copy of its own state, and a snapshot from the leader.
+     */
+    snapshot->sorter_options = (struct rocks_row_sorter_options){
+        .directory = rocks_is_writable(engine->db) ? rocks_directory(engine->db) : NULL,
+        .memory_bytes = MIN(engine->batch_bytes_max, SORTER_BYTES),
+        .keep_free_bytes = engine->reserve_bytes + ROCKS_COMPACTION_BYTES + 2 * engine->used_bytes,
+    };
     snapshot->view = rocks_view_take(engine->db);
     snapshot->info.meta = engine->meta.meta;
     snapshot->info.compacted_to = engine->meta.compacted_to;
@@ -255,11 +265,11 @@ static int export_change(const struct engine_snapshot *snapshot, struct rocks_la
     struct rocks_value value = {0};
     struct engine_change change;
     struct rocks_slice row;
-    int rc = rocks_row_sorter_find(snapshot->sorter, rev, &row, err);
+    int rc;
 
-    if (rc == MS_OK) {
+    if (rocks_row_sorter_find(snapshot->sorter, rev, &row)) {
         rc = rocks_engine_decode_change(snapshot->engine, row, found, err);
-    } else if (rc == MS_ENOENT) {
+    } else {
         rc = rocks_engine_load_change(snapshot->engine, snapshot->view, name, found, &value, err);
     }
     if (rc != MS_OK) {
@@ -331,17 +341,11 @@ int rocks_engine_snapshot_records(struct engine_snapshot *snapshot,
 int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct engine_sink *sink,
                                  struct ms_err *err)
 {
-    const struct rocks_engine *engine = snapshot->engine;
-    const struct rocks_row_sorter_options options = {
-        .directory = rocks_directory(engine->db),
-        .memory_bytes = MIN(engine->batch_bytes_max, SORTER_BYTES),
-        .keep_free_bytes = engine->reserve_bytes + ROCKS_COMPACTION_BYTES,
-    };
     int rc;
 
     assert(!snapshot->exported);
     snapshot->exported = true;
-    snapshot->sorter = rocks_row_sorter_create(&options);
+    snapshot->sorter = rocks_row_sorter_create(&snapshot->sorter_options);
     if (snapshot->sorter == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
     }
@@ -351,9 +355,7 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
         rc = export_keys(snapshot, sink, err);
     }
     if (rc == MS_OK) {
-        rc = rocks_row_sorter_finish(snapshot->sorter, err);
-    }
-    if (rc == MS_OK) {
+        rocks_row_sorter_finish(snapshot->sorter);
         rc = export_history(snapshot, sink, err);
     }
     rocks_row_sorter_destroy(snapshot->sorter);

@@ -24,6 +24,9 @@
 /* A run is written in pieces of this size, so that it does not delay the syncs of the Raft log. */
 #define PIECE_BYTES ((size_t)512 << 10)
 
+/* The free disk space is checked once for this many rows that are added or requested. */
+#define ROWS_PER_SPACE_CHECK 4096
+
 struct header {
     /* Checksum of the rest of the record. Without it, a disk error could end up in a backup. */
     uint64_t checksum;
@@ -55,6 +58,7 @@ struct rocks_row_sorter {
     bool is_full; /* True if all further rows are dropped. */
     int fd;
     uint64_t file_bytes;
+    uint64_t calls;  /* Number of rows that were added or requested. */
     uint8_t *buffer; /* Has options.memory_bytes. */
     size_t used_bytes;
     struct entry *entries;
@@ -107,7 +111,7 @@ struct rocks_row_sorter *rocks_row_sorter_create(const struct rocks_row_sorter_o
     sorter->options.memory_bytes = MIN(MAX(options->memory_bytes, WINDOW_BYTES_MIN), UINT32_MAX);
     sorter->fd = -1;
     sorter->heap.break_tie = has_lower_sub;
-    sorter->buffer = malloc(sorter->options.memory_bytes);
+    sorter->buffer = options->directory != NULL ? malloc(sorter->options.memory_bytes) : NULL;
     sorter->is_full = sorter->buffer == NULL;
     return sorter;
 }
@@ -124,14 +128,56 @@ void rocks_row_sorter_destroy(struct rocks_row_sorter *sorter)
     }
 }
 
+/* ---- failures ------------------------------------------------------------------------------ */
+
+/* Logs why the sorter cannot continue, and makes it drop all further rows. */
+static void stop_adding(struct rocks_row_sorter *sorter, int errnum)
+{
+    struct ms_err err;
+
+    (void)ms_err_set(&err, MS_EIO, errnum, "%s: cannot use a temporary file for sorting",
+                     sorter->options.directory);
+    ms_log_err(MS_LOG_INFO, "reading the store for a snapshot or a check will take longer", &err);
+    sorter->is_full = true;
+    sorter->used_bytes = 0;
+    sorter->entry_count = 0;
+}
+
+/* Drops all rows, and releases the disk space of the file. */
+static void discard(struct rocks_row_sorter *sorter, int errnum)
+{
+    stop_adding(sorter, errnum);
+    ms_heap_fini(&sorter->heap);
+    ms_file_close(sorter->fd);
+    sorter->fd = -1;
+    sorter->run_count = 0;
+}
+
+/* Returns true if the file may grow by `bytes`. Otherwise sets errno. */
+static bool has_space(const struct rocks_row_sorter *sorter, uint64_t bytes)
+{
+    struct statvfs fs;
+
+    if (fstatvfs(sorter->fd, &fs) != 0) {
+        return false;
+    }
+    errno = ENOSPC;
+    return (uint64_t)fs.f_bavail * fs.f_frsize >= sorter->options.keep_free_bytes + bytes;
+}
+
+/* Other writers may need the file's disk space while the export is running. */
+static void yield_space(struct rocks_row_sorter *sorter)
+{
+    if (++sorter->calls % ROWS_PER_SPACE_CHECK == 0 && sorter->fd >= 0 && !has_space(sorter, 0)) {
+        discard(sorter, errno);
+    }
+}
+
 /* ---- writing runs -------------------------------------------------------------------------- */
 
 /* Returns true if the file is open and may grow by one run. Otherwise sets errno. */
 static bool prepare_file(struct rocks_row_sorter *sorter)
 {
-    const uint64_t wanted_bytes = sorter->file_bytes + 2 * (uint64_t)sorter->used_bytes;
-    struct statvfs fs;
-
     if (sorter->run_count >= sorter->options.memory_bytes / WINDOW_BYTES_MIN ||
         MS_ARRAY_RESERVE(&sorter->runs, &sorter->run_capacity, sorter->run_count + 1) != MS_OK) {
         errno = ENOMEM;
@@ -140,14 +186,8 @@ static bool prepare_file(struct rocks_row_sorter *sorter)
     if (sorter->fd < 0) {
         sorter->fd = open(sorter->options.directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     }
-    if (sorter->fd < 0 || fstatvfs(sorter->fd, &fs) != 0) {
-        return false;
-    }
-    if ((uint64_t)fs.f_bavail * fs.f_frsize < sorter->options.keep_free_bytes + wanted_bytes) {
-        errno = ENOSPC;
-        return false;
-    }
-    return true;
+    return sorter->fd >= 0 &&
+           has_space(sorter, sorter->file_bytes + 2 * (uint64_t)sorter->used_bytes);
 }
 
 /* Appends the buffered records to the file, in the order of their entries. Sets errno on failure.
@@ -180,19 +220,13 @@ static bool write_records(struct rocks_row_sorter *sorter)
 static void write_run(struct rocks_row_sorter *sorter)
 {
     const uint64_t start = sorter->file_bytes;
-    struct ms_err err;
 
     qsort(sorter->entries, sorter->entry_count, sizeof(*sorter->entries), compare_entries);
-    if (prepare_file(sorter) && write_records(sorter)) {
-        sorter->runs[sorter->run_count++] =
-            (struct run){.offset = start, .end = sorter->file_bytes};
-    } else {
-        (void)ms_err_set(&err, MS_EIO, errno, "%s: cannot write a temporary file",
-                         sorter->options.directory);
-        ms_log_err(MS_LOG_INFO, "reading the store for a snapshot or a check will take longer",
-                   &err);
-        sorter->is_full = true;
+    if (!prepare_file(sorter) || !write_records(sorter)) {
+        stop_adding(sorter, errno);
+        return;
     }
+    sorter->runs[sorter->run_count++] = (struct run){.offset = start, .end = sorter->file_bytes};
     sorter->used_bytes = 0;
     sorter->entry_count = 0;
 }
@@ -204,6 +238,7 @@ void rocks_row_sorter_add(struct rocks_row_sorter *sorter, struct engine_rev rev
         .revision = rev.revision, .sub = rev.sub, .row_bytes = (uint32_t)row.bytes};
     uint8_t *record;
 
+    yield_space(sorter);
     if (row.bytes > ROCKS_ROW_SORTER_ROW_BYTES_MAX) {
         return;
     }
@@ -234,8 +269,8 @@ static const uint8_t *record_of(const struct run *run)
     return run->window + (run->offset - run->window_offset);
 }
 
-/* Loads and verifies the record at run->offset. */
-static int load_record(const struct rocks_row_sorter *sorter, struct run *run, struct ms_err *err)
+/* Loads and verifies the record at run->offset. Sets errno on failure. */
+static bool load_record(const struct rocks_row_sorter *sorter, struct run *run)
 {
     const size_t window_bytes = sorter->options.memory_bytes / sorter->run_count;
     const uint64_t needed_end =
@@ -246,8 +281,8 @@ static int load_record(const struct rocks_row_sorter *sorter, struct run *run, s
         const ssize_t got = ms_file_read_at(sorter->fd, run->window, bytes, (off_t)run->offset);
 
         if (got != (ssize_t)bytes) {
-            return ms_err_set(err, MS_EIO, got < 0 ? errno : 0, "%s: cannot read a temporary file",
-                              sorter->options.directory);
+            errno = got < 0 ? errno : EIO;
+            return false;
         }
         run->window_offset = run->offset;
         run->window_end = run->offset + bytes;
@@ -255,13 +290,13 @@ static int load_record(const struct rocks_row_sorter *sorter, struct run *run, s
     memcpy(&run->current, record_of(run), sizeof(run->current));
     if (run->offset + sizeof(struct header) + run->current.row_bytes > needed_end ||
         run->current.checksum != checksum_of(record_of(run), run->current.row_bytes)) {
-        return ms_err_set(err, MS_EIO, 0, "%s: a temporary file has a wrong checksum",
-                          sorter->options.directory);
+        errno = EBADMSG;
+        return false;
     }
-    return MS_OK;
+    return true;
 }
 
-int rocks_row_sorter_finish(struct rocks_row_sorter *sorter, struct ms_err *err)
+void rocks_row_sorter_finish(struct rocks_row_sorter *sorter)
 {
     if (sorter->run_count > 0 && sorter->entry_count > 0) {
         write_run(sorter);
@@ -270,58 +305,50 @@ int rocks_row_sorter_finish(struct rocks_row_sorter *sorter, struct ms_err *err)
     sorter->entries = NULL;
     for (size_t i = 0; i < sorter->run_count; i++) {
         struct run *run = &sorter->runs[i];
-        int rc;
 
         run->window = sorter->buffer + i * (sorter->options.memory_bytes / sorter->run_count);
-        rc = load_record(sorter, run, err);
-        if (rc != MS_OK) {
-            return rc;
+        if (!load_record(sorter, run)) {
+            discard(sorter, errno);
+            return;
         }
         run->node.key = run->current.revision;
         if (ms_heap_add(&sorter->heap, &run->node) != MS_OK) {
-            return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for a snapshot");
+            discard(sorter, ENOMEM);
+            return;
         }
     }
-    return MS_OK;
 }
 
 /* Moves a run to its next record, or removes it from the heap if it has none. */
-static int advance(struct rocks_row_sorter *sorter, struct run *run, struct ms_err *err)
+static void advance(struct rocks_row_sorter *sorter, struct run *run)
 {
-    int rc;
-
     run->offset += sizeof(struct header) + run->current.row_bytes;
     if (run->offset == run->end) {
         ms_heap_remove(&sorter->heap, &run->node);
-        return MS_OK;
-    }
-    rc = load_record(sorter, run, err);
-    if (rc == MS_OK) {
+    } else if (load_record(sorter, run)) {
         ms_heap_set_key(&sorter->heap, &run->node, run->current.revision);
+    } else {
+        discard(sorter, errno);
     }
-    return rc;
 }
 
-int rocks_row_sorter_find(struct rocks_row_sorter *sorter, struct engine_rev rev,
-                          struct rocks_slice *out, struct ms_err *err)
+bool rocks_row_sorter_find(struct rocks_row_sorter *sorter, struct engine_rev rev,
+                           struct rocks_slice *out)
 {
+    yield_space(sorter);
     while (sorter->heap.count > 0) {
         struct run *run = (struct run *)ms_heap_first(&sorter->heap);
         const int order = compare(run->current.revision, run->current.sub, rev.revision, rev.sub);
-        int rc;
 
         if (order > 0) {
-            break;
+            return false;
         }
         if (order == 0) {
             *out = (struct rocks_slice){record_of(run) + sizeof(struct header),
                                         run->current.row_bytes};
-            return MS_OK;
+            return true;
         }
-        rc = advance(sorter, run, err);
-        if (rc != MS_OK) {
-            return rc;
-        }
+        advance(sorter, run);
     }
-    return MS_ENOENT;
+    return false;
 }

@@ -8,16 +8,17 @@
  * The sorter collects rows in a buffer. It sorts each full buffer and appends it to an unnamed
  * temporary file, as one run. It then merges the runs while the caller reads the rows.
  *
- * The sorter is only an optimization, and drops rows when it lacks memory or disk space. The caller
- * must look up any row that the sorter does not return. One thread at a time may use a sorter.
+ * The sorter is only an optimization, so it never fails. If it lacks memory or disk space, or
+ * cannot use its file, it logs the reason and drops rows. The caller must look up any row that the
+ * sorter does not return. One thread at a time may use a sorter.
  */
 #ifndef METASTORE_STORAGED_ROCKS_ROW_SORTER_H
 #define METASTORE_STORAGED_ROCKS_ROW_SORTER_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
 #include "storaged/engine/engine.h"
 #include "storaged/rocks/db.h"
 
@@ -25,9 +26,13 @@
 #define ROCKS_ROW_SORTER_ROW_BYTES_MAX 2048
 
 struct rocks_row_sorter_options {
-    const char *directory; /* Where to create the temporary file. Must outlive the sorter. */
-    size_t memory_bytes;   /* Approximate limit on the sorter's memory. */
-    /* The file uses at most half of the free disk space that exceeds this amount. */
+    /* Where to create the temporary file, or NULL to drop all rows. Must outlive the sorter. */
+    const char *directory;
+    size_t memory_bytes; /* Approximate limit on the sorter's memory. */
+    /*
+     * The file uses at most half of the free disk space that exceeds this amount. If the free space
+     * later falls below this amount, the sorter deletes the file.
+     */
     uint64_t keep_free_bytes;
 };
 
@@ -45,16 +50,15 @@ void rocks_row_sorter_add(struct rocks_row_sorter *sorter, struct engine_rev rev
 
 /*
  * Ends the input. If no buffer was ever filled, all rows are dropped, because so few rows are cheap
- * to look up. Returns MS_ENOMEM, or MS_EIO if the temporary file cannot be read.
+ * to look up.
  */
-int rocks_row_sorter_finish(struct rocks_row_sorter *sorter, struct ms_err *err);
+void rocks_row_sorter_finish(struct rocks_row_sorter *sorter);
 
 /*
  * Finds the row of a revision, after rocks_row_sorter_finish(). Revisions must be requested in
- * ascending order. *out is valid until the next call. Returns MS_ENOENT if the sorter does not have
- * the row, or MS_EIO if the temporary file cannot be read or is damaged.
+ * ascending order. *out is valid until the next call. Returns false if the row was dropped.
  */
-int rocks_row_sorter_find(struct rocks_row_sorter *sorter, struct engine_rev rev,
-                          struct rocks_slice *out, struct ms_err *err);
+bool rocks_row_sorter_find(struct rocks_row_sorter *sorter, struct engine_rev rev,
+                           struct rocks_slice *out);
 
 #endif

@@ -1,9 +1,11 @@
 /*
  * Tests the external sort of rows, alone and as a part of the snapshot export.
  */
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "storaged/engine/state_hash.h"
 #include "storaged/rocks/private.h"
@@ -17,6 +19,15 @@ enum {
 
 static struct store store;
 static struct rocks_row_sorter *sorter;
+static bool disk_is_full;
+
+/* Replaces the C library's function, so that a test can make the disk appear full. */
+int fstatvfs(int fd, struct statvfs *out)
+{
+    (void)fd;
+    *out = (struct statvfs){.f_frsize = 4096, .f_bavail = disk_is_full ? 0 : UINT32_MAX};
+    return 0;
+}
 
 static void set_up(void)
 {
@@ -68,15 +79,12 @@ static size_t count_found(size_t step)
 {
     size_t found = 0;
 
-    MUST(rocks_row_sorter_finish(sorter, err));
+    rocks_row_sorter_finish(sorter);
     for (size_t n = 0; n < ROWS; n += step) {
         const struct rocks_slice expected = row_of(n);
         struct rocks_slice row;
-        struct ms_err err;
-        const int rc = rocks_row_sorter_find(sorter, rev_of(n), &row, &err);
 
-        if (rc != MS_ENOENT) {
-            cr_assert_eq(rc, MS_OK, "%s", err.text);
+        if (rocks_row_sorter_find(sorter, rev_of(n), &row)) {
             cr_assert_eq(row.bytes, expected.bytes, "row %zu", n);
             cr_assert_eq(memcmp(row.data, expected.data, row.bytes), 0, "row %zu", n);
             found++;
@@ -116,12 +124,11 @@ Test(row_sorter, drops_a_row_that_is_too_large)
 {
     static const uint8_t large[ROCKS_ROW_SORTER_ROW_BYTES_MAX + 1];
     struct rocks_slice row;
-    struct ms_err err;
 
     fill((struct rocks_row_sorter_options){0}, ROWS);
     rocks_row_sorter_add(sorter, rev_of(ROWS), (struct rocks_slice){large, sizeof(large)});
     cr_assert_eq(count_found(1), ROWS);
-    cr_assert_eq(rocks_row_sorter_find(sorter, rev_of(ROWS), &row, &err), MS_ENOENT);
+    cr_assert_not(rocks_row_sorter_find(sorter, rev_of(ROWS), &row));
 }
 
 Test(row_sorter, drops_rows_that_never_fill_the_buffer)
@@ -165,18 +172,27 @@ Test(row_sorter, keeps_the_complete_runs_after_a_write_error)
     cr_assert(found > 0 && found < ROWS, "%zu rows", found);
 }
 
-Test(row_sorter, detects_a_damaged_file)
+Test(row_sorter, returns_no_corrupt_row)
 {
-    struct rocks_slice row;
-    struct ms_err why;
     uint8_t byte;
 
     fill((struct rocks_row_sorter_options){0}, ROWS);
     cr_assert_eq(pread(temporary_file(), &byte, 1, 100000), 1);
     byte ^= 1;
     cr_assert_eq(pwrite(temporary_file(), &byte, 1, 100000), 1);
-    MUST(rocks_row_sorter_finish(sorter, err));
-    cr_assert_eq(rocks_row_sorter_find(sorter, rev_of(ROWS - 1), &row, &why), MS_EIO);
+    cr_assert_lt(count_found(1), ROWS);
+}
+
+Test(row_sorter, deletes_its_file_when_the_disk_fills_up)
+{
+    int fd;
+
+    fill((struct rocks_row_sorter_options){.keep_free_bytes = 1}, ROWS);
+    fd = temporary_file();
+    disk_is_full = true;
+    cr_assert_lt(count_found(1), ROWS);
+    disk_is_full = false;
+    cr_assert_eq(fcntl(fd, F_GETFD), -1);
 }
 
 /* Hashes the store with an export whose sorter has the given amount of memory. */
