@@ -44,7 +44,7 @@ static bool requires_credentials(void *ctx)
     return store_requires_credentials(((const struct apid *)ctx)->store);
 }
 
-/* Writes an audit record for a request that was rejected for its Origin or Host header. */
+/* Audits a request that was rejected for its Host, Origin or Sec-Fetch-* headers. */
 static void on_blocked(void *ctx, struct http_exchange *exchange, const struct request_input *input,
                        const char *reason)
 {

@@ -8,8 +8,8 @@
  *   - Exactly one request is in flight. Concurrent requests keep the cores busy without polling.
  *   - The recent requests followed each other closely. This identifies a client whose speed is
  *     limited by the latency of the node, and excludes slow disks and distant peers.
- *   - No other thread has needed the core for long. The loop yields the core between two polls, and
- *     suspends polling if it does not get the core back soon.
+ *   - No other thread is competing for the core. The loop yields the core between two polls. If it
+ *     does not get the core back quickly, it stops polling for a while.
  */
 #ifndef METASTORE_COMMON_BUSY_POLL_H
 #define METASTORE_COMMON_BUSY_POLL_H

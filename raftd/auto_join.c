@@ -38,9 +38,9 @@ struct auto_join {
     uint64_t list_hash;
     bool may_join;
     /*
-     * True if the leader has listed this node as a learner. The node then never adds itself to the
-     * membership again. If it is removed later, that means that the cluster is shrinking and the
-     * node is about to be stopped.
+     * True if the leader last listed this node as a learner. While this is set, the node does not
+     * add itself to the membership. If the learner is removed, that means that the cluster is
+     * shrinking and the node is about to be stopped.
      */
     bool was_expected;
     bool knows_cluster; /* True once any node has shown that a cluster exists or existed. */

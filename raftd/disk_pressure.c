@@ -80,9 +80,9 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
 }
 
 /*
- * Returns MS_LOG_SPACE_OK if a quorum of the members has enough disk space. Returns
- * MS_LOG_SPACE_FULL if full disks leave too few members for a quorum, and MS_LOG_SPACE_LOW
- * otherwise. This node must be the leader.
+ * Returns MS_LOG_SPACE_OK if no voter is short of disk space, or if the connected voters with
+ * enough space form a quorum. Otherwise returns MS_LOG_SPACE_FULL if full disks leave too few
+ * connected voters for a quorum, and MS_LOG_SPACE_LOW if they do not. This node must be the leader.
  */
 static enum ms_log_space_level quorum_level(const struct disk_pressure *disk,
                                             const struct raft *raft)

@@ -15,7 +15,8 @@
 
 /*
  * A follower forgets its leader after this many election timeouts without a message from it. This
- * is long enough for the randomized election timer of every voter to expire.
+ * is long enough for the randomized election timer of every voter to expire, unless the voter has
+ * leader priority 0.
  */
 #define SILENT_TIMEOUTS 2u
 

@@ -27,8 +27,9 @@ static int check_disk_space(const struct store_node *node, struct ms_err *err)
     free_bytes = snapshot_files_free_bytes(node->parts.files);
     /*
      * The snapshot needs about as much space as the engine's files. Normally, also require that the
-     * engine's reserve stays free, so that the snapshot does not block writes. If less than the
-     * reserve is free, writes are blocked already, so require twice the snapshot's size instead.
+     * engine's reserve and scratch space stay free, so that the snapshot does not block writes. If
+     * less than that is free, writes are blocked already, so require twice the snapshot's size
+     * instead.
      */
     needed_bytes = stats.used_bytes + (free_bytes < stats.reserve_bytes + stats.scratch_bytes
                                            ? stats.used_bytes

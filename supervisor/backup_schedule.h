@@ -23,8 +23,8 @@ int backup_schedule_create(struct supervisor *s, struct ms_err *err);
 
 /*
  * Applies the reloaded options, reads the key file again, and retries a failed backup at once.
- * Returns an error if the key file cannot be read. Backups then use the previous key. If there is
- * none, they fail until the next reload.
+ * Returns an error if the key file cannot be read. Backups then keep using the previous key, if
+ * there is one and the key file's path has not changed. Otherwise they fail until the next reload.
  */
 int backup_schedule_reload(struct backup_schedule *schedule, struct ms_err *err);
 

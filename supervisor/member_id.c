@@ -87,8 +87,9 @@ static int load_without_file(struct ms_config *config, const struct datadir_info
 
     if (!info->was_used) {
         return ms_err_set(err, MS_EINVAL, 0,
-                          "data dir %s was created with --id and --cluster, and has no data yet; "
-                          "start the node with those options, or empty the directory",
+                          "data dir %s was created with --id and --cluster, and the node still "
+                          "needs those options because it has not applied any log entries; start "
+                          "it with those options, or use a new, empty data directory",
                           config->node_dir);
     }
     config->join = 0;

@@ -96,8 +96,8 @@ int passwords_verify(struct passwords *passwords, struct password_job *job);
 void passwords_hash(struct passwords *passwords, struct password_job *job);
 
 /*
- * Cancels a pending job. Canceling a login that is next in line to be verified counts as a failed
- * login, so that canceling does not help a client to guess passwords.
+ * Cancels a pending job. Canceling a login at the front of a queue that is not delayed counts as a
+ * failed login, so that canceling does not help a client to guess passwords.
  */
 void passwords_cancel(struct passwords *passwords, struct password_job *job);
 

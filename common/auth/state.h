@@ -48,7 +48,10 @@
 struct ms_auth_grants;
 
 struct ms_auth_row {
-    /* node.id is the row's ID; it is always less than the reserved user ID MS_USER_SYSTEM */
+    /*
+     * Links this struct into the hash table ms_auth.by_id. The hash key, node.id, is the unique ID
+     * of this row of the auth state. It is always less than the reserved user ID MS_USER_SYSTEM.
+     */
     struct ms_id_node node;
     /*
      * The row's content. value.argument is followed by a zero byte, so an argument that is a

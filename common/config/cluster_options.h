@@ -1,9 +1,9 @@
 /*
  * The steps of ms_config_load() that handle the options for this node's id and cluster membership.
  *
- * A node gets its id in one of two ways. Normally, --id and --cluster specify it. Without those two
- * options, the node looks up its id by its peer URL or in its data directory. That lookup requires
- * --initial-cluster, --advertise-peer-urls or --node-dir.
+ * A node gets its id in one of two ways. It looks up the id by its peer URL or in its data
+ * directory if it has --initial-cluster, --advertise-peer-urls or --node-dir, and has neither --id
+ * nor --cluster. Otherwise it uses --id and --cluster, or their defaults.
  */
 #ifndef METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H
 #define METASTORE_COMMON_CONFIG_CLUSTER_OPTIONS_H

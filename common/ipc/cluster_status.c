@@ -211,8 +211,9 @@ static bool build_zones(const struct ms_cluster_health *health, struct v3_arena 
 }
 
 /*
- * Writes a note for the operator if the member's elections are temporarily disabled, or if it is a
- * voter without a zone in a cluster that uses zones. Returns false if neither applies.
+ * Writes a note for the operator if leadership transfers to the member are delayed because it
+ * failed repeatedly as the leader, or if it is a voter without a zone in a cluster that uses zones.
+ * Returns false if neither applies.
  */
 static bool describe_placement(const struct ms_status_member *member, bool has_zones,
                                char dst[static MS_HEALTH_REASON_BYTES])

@@ -154,9 +154,9 @@ struct update {
     uint64_t compact_revision;
     /*
      * The next three fields identify the put at which the history replay is paused. key_bytes is 0
-     * if the replay is not paused. The replay pauses to look up whether an imported key is new. The
-     * key's create revision cannot show this, because an import keeps the original create revision
-     * (common/kv/import.h).
+     * if the replay is not paused. The replay pauses at a put whose create revision is below the
+     * compact revision, to look up whether the key is new. Such a put may be an import, which keeps
+     * the key's original create revision (common/kv/import.h).
      */
     struct ms_history_pos position;
     size_t key_bytes;

@@ -109,7 +109,8 @@ static const struct {
 
 /*
  * A rule for one system call. It applies if the arguments meet all conditions. If `error` is 0, the
- * call is then allowed. Otherwise the call fails with that error, and the supervisor is not told.
+ * call is then allowed. Otherwise the call fails with that error (or is skipped, for SKIP_CALL),
+ * and the supervisor is not told.
  */
 struct rule {
     unsigned roles;

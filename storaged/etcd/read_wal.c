@@ -466,8 +466,8 @@ int etcd_wal_check(const char *dir, const struct etcd_wal_database *database,
         return ms_err_set(
             err, MS_EUNAVAILABLE, 0,
             "the database may lack acknowledged writes, because it ends before entry "
-            "%" PRIu64 " of the member's WAL; start etcd again, then save a snapshot "
-            "with `etcdctl snapshot save` or stop etcd gracefully, and use the result",
+            "%" PRIu64 " of the member's WAL; start etcd again, then either use a snapshot from "
+            "`etcdctl snapshot save`, or stop etcd gracefully and use its data directory",
             find_missing(&scan));
     }
     *out = scan.report;

@@ -64,7 +64,7 @@ struct log_thread_snapshot_done {
 
 /* Conditions under which raftd must pause writes until disk space has been freed. */
 struct log_thread_write_stall {
-    /* If true, pause writes even though the log is not low on disk space. */
+    /* If true, pause writes. Ignored while the log is low on disk space; see waits_for_space. */
     bool stalls;
     /* If true, pause writes instead of rejecting them when the log is low on disk space. */
     bool waits_for_space;

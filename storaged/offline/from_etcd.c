@@ -1,6 +1,7 @@
 /*
- * Runs the reader of etcd's files for the offline helper. Writes the converted data to the helper's
- * output file, and reports the reader's warnings and progress.
+ * Checks an etcd snapshot or database on behalf of metastorectl, and optionally converts it to a
+ * metastore backup. storaged/etcd/reader.h does the parsing and the conversion. This file writes
+ * the result to the backup file, and passes warnings and progress on to the caller.
  */
 #include "storaged/offline/from_etcd.h"
 

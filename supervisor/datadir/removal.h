@@ -40,8 +40,9 @@ bool removal_finds_data(const struct datadir *datadir);
 
 /*
  * Deletes the Raft log and the key-value state of a removed member, and gives its data directory a
- * new identity. A subdirectory that is a mount point or a symbolic link is emptied instead of
- * deleted. Other files, such as text logs and backups, are kept. Returns MS_EIO on failure.
+ * new identity. A subdirectory that is a mount point, or a symbolic link that the operator created,
+ * is emptied instead of deleted. Other files, such as text logs and backups, are kept. Returns
+ * MS_EIO on failure.
  */
 int removal_discard(struct datadir *datadir, const struct ms_config *config, struct ms_err *err);
 

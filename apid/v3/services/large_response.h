@@ -19,8 +19,8 @@ void large_response_prepare(struct rpc *rpc);
 
 /*
  * Takes over the call and returns true if the result is too large, or memory is too short, to build
- * the response at once. A read is then executed again and sent in pages, and a write is reported as
- * failed.
+ * the response at once. A read is then executed again and sent in pages. A write is taken over only
+ * if its result is too large, and is then reported as failed.
  *
  * Otherwise returns false, and the caller builds the response from `result`.
  */

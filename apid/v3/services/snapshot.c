@@ -133,8 +133,9 @@ void v3_backup_download(struct rpc *rpc)
     const struct v3_backup_request *request = rpc->request;
 
     /*
-     * A local backup starts at once, and holds only the entries that this member has applied. Any
-     * other backup first waits until this member has applied all committed entries.
+     * A local backup starts at once. It holds only the entries that this member has applied,
+     * because a later entry might revoke this client's permission. Any other backup first waits
+     * until this member has applied all committed entries.
      */
     if (request->local) {
         begin_native(rpc, NULL);

@@ -75,9 +75,10 @@ int restore_members_check(const struct arguments *arguments, const struct source
         print_members(info->members);
         return ms_err_set(err, MS_EINVAL, 0,
                           "the etcd cluster has %" PRIu64 " members, but the new cluster would "
-                          "have only %zu, so it could accept writes without the others; restore "
-                          "every member from the same data with the complete --initial-cluster, or "
-                          "add --shrink-cluster if you want a smaller cluster",
+                          "have only %zu, so it could accept writes that the omitted etcd members "
+                          "never receive; restore every member from the same data and list all "
+                          "members in --initial-cluster, or add --shrink-cluster if you want a "
+                          "smaller cluster",
                           info->member_count, count);
     }
     if (is_smaller) {
