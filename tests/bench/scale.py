@@ -238,7 +238,7 @@ def parse_arguments():
     parser.add_argument("--kubernetes-size", type=float, default=2, help="size for kube-apiserver (default 2)")
     parser.add_argument("--storage", default="rocksdb", help="metastore's storage engine (default rocksdb)")
     parser.add_argument("--option", action="append", default=[], help="option for metastore: --option=--NAME=VALUE")
-    parser.add_argument("--timeout", type=int, default=600, help="seconds for each measurement (default 600)")
+    parser.add_argument("--timeout", type=int, default=1800, help="seconds for each measurement (default 1800)")
     parser.add_argument("--dir", help="directory for the data (default: the build directory)")
     parser.add_argument("--output", help="directory for the results (default: bench-scale in the build directory)")
     parser.add_argument("--append", action="store_true", help="keep the results of other series in --output")
