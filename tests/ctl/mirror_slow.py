@@ -251,7 +251,7 @@ class Sources(MirrorCase):
         self.kill(self.node)
         self.node = self.restart(self.node)
         self.once(source=wrong.url, status=CONDITION)
-        self.assertRegex(self.stderr, f"standby of cluster {source_id}, but the source is .*check --from")
+        self.assertRegex(self.stderr, f"standby of cluster {source_id}, but the source is .*Either --from is wrong")
         self.assertEqual(self.raw("list"), "/own")
         self.assertIn(f"waiting for a mirror from cluster {source_id}", self.ctl("status"))
 
@@ -296,7 +296,7 @@ class Sources(MirrorCase):
         self.source = self.restart(self.source, "--data-dir=restored", f"--memory-dir={self.dir}")
         unseen = int(self.at_source("put", "/unseen", ""))
         self.once(status=CONDITION)
-        self.assertIn("restored source", self.stderr)
+        self.assertIn("the source was restored", self.stderr)
         self.kill(self.source)
         self.assertGreater(self.json("mirror", "promote")[0]["revision"], unseen)
         self.ctl("watch", "/", f"--since={unseen + 1}", status=COMPACTED)
