@@ -270,7 +270,7 @@ static void lose_leader(struct election_events *events, struct ms_instant now)
     if (!was_leader(events)) {
         return;
     }
-    /* If the term has not changed, this member stepped down by itself. Tell the peers why. */
+    /* The term is unchanged, so no peer forced this member to step down. Tell the peers why. */
     if (basic->term == events->term) {
         announce(events,
                  cause_of(reason, basic->is_voter ? LEADER_CAUSE_NO_QUORUM : LEADER_CAUSE_REMOVAL),

@@ -56,10 +56,10 @@ static uint64_t kept_bytes(const struct disk_budget *budget)
  * Updates needed_bytes, an estimate of the disk space that the engine needs for live data. Any
  * space that the engine uses beyond this estimate counts as reclaimable.
  *
- * The estimate is the engine's size minus the size of the compacted history. When RocksDB frees
- * some of that history by itself, the engine shrinks, but the same amount is still subtracted. To
- * keep the estimate from dropping too low, it may only grow until the next manual compaction
- * finishes.
+ * The estimate is the engine's size minus the size of the compacted history. When an automatic
+ * RocksDB compaction frees some of that history, the engine shrinks, but the same amount is still
+ * subtracted. To keep the estimate from dropping too low, it may only grow until the next manual
+ * compaction finishes.
  */
 static void update_needed_bytes(struct disk_budget *budget)
 {
@@ -147,7 +147,7 @@ static uint64_t reserve_bytes(const struct disk_budget *budget)
         engine_stats(budget->options.engine, &stats);
         /*
          * Leave space for the engine's scratch space and for its reserve. A Raft log in RocksDB
-         * keeps a reserve of that size free by itself, so add the reserve only for a Raft log in
+         * already keeps a reserve of that size free, so add the reserve only for a Raft log in
          * the WAL.
          */
         return stats.scratch_bytes +

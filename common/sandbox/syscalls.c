@@ -298,7 +298,7 @@ int ms_syscalls_restrict(enum ms_role role, bool has_unix_peers, int *out_listen
     if (*out_listener >= 0) {
         return MS_OK;
     }
-    /* Retry without a listener. The kernel then fails blocked calls with ENOSYS by itself. */
+    /* Retry without a listener. The kernel then fails blocked calls with ENOSYS. */
     if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
                 SECCOMP_FILTER_FLAG_SPEC_ALLOW | SECCOMP_FILTER_FLAG_LOG, &program) != 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot install the seccomp filter");
