@@ -54,6 +54,8 @@ static const uint64_t regressions[] = {
     /* Two different configurations had the same digest, so a leader kept sending an old snapshot.
      */
     178946790131492,
+    /* A leader with a slow clock waits for the longest backoff before it transfers leadership. */
+    250380384988696,
 };
 
 struct arguments {

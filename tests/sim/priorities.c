@@ -7,7 +7,7 @@
  */
 #include "tests/sim/sim.h"
 
-/* With this constant, the regression seeds in main.c have no priorities. */
+/* Chosen so that the regression seeds for the Raft core, in main.c, run without priorities. */
 #define SEED_SALT UINT64_C(0x7072696f0c)
 
 static uint32_t draw_priority(struct sim *sim)

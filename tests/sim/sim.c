@@ -426,13 +426,21 @@ static void replace_stalled_leader(struct sim *sim)
     stalled->disk_stalled_until = 0;
 }
 
+/*
+ * Returns the longest time for which a leader may pass over a preferred node. The leader counts the
+ * backoff in its own ticks, so the backoff lasts longest on the slowest clock.
+ */
+static uint64_t backoff_us(const struct sim *sim)
+{
+    return BACKOFF_ELECTIONS * election_us(sim) * 1000 / (1000 - sim->profile.skew_permille);
+}
+
 /* Checks that leadership moves to a voter with the highest priority, and then stays there. */
 static void settle_leadership(struct sim *sim)
 {
     /* A delayed or duplicated request from the time of the faults could still move leadership. */
     const uint64_t quiet_at = sim->now + 2 * sim->profile.delay_tail_us + election_us(sim);
-    const uint64_t deadline =
-        quiet_at + (BACKOFF_ELECTIONS + RECOVERY_ELECTIONS) * election_us(sim);
+    const uint64_t deadline = quiet_at + backoff_us(sim) + RECOVERY_ELECTIONS * election_us(sim);
     const struct sim_node *node;
     raft_term term;
 
