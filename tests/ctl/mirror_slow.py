@@ -77,6 +77,13 @@ class Interruptions(MirrorCase):
         self.follow_after_error(LEASES_CALL, grpc_error(3, "etcdserver: revision of auth store is old"))
         self.assertEqual([lease["lease"] for lease in self.json("lease", "list")], [unused])
 
+    def test_a_single_synchronization_is_retried_after_an_invalid_token(self):
+        self.start_pair()
+        self.at_source("put", "/k", "v")
+        with proxy(self.source, False, grpc_error(16, "etcdserver: invalid auth token"), LEASES_CALL) as url:
+            self.once(source=url)
+        self.assert_mirrored()
+
     def test_a_write_with_an_unknown_outcome_is_applied_once(self):
         self.start_pair()
         self.at_source("put", "/k", "1")

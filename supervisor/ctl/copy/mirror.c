@@ -356,6 +356,22 @@ static int attempt(struct mirror *mirror, struct ms_err *err)
 
 /* ---- retries ---- */
 
+/*
+ * Returns true if a cluster has rejected the mirror's token. Frequent changes to the users can
+ * invalidate several tokens in a row, so a later attempt may succeed.
+ */
+static bool is_token_error(int status, const struct ms_err *err)
+{
+    return status == MS_EPERM &&
+           (message_error_has(err, "auth token") || message_error_has(err, "auth store"));
+}
+
+/* Returns true if an error is likely to pass soon. With --once, only such errors are retried. */
+static bool is_transient(int status, const struct ms_err *err)
+{
+    return copier_can_recover(status) || status == MS_EPEER || is_token_error(status, err);
+}
+
 /* Returns true if only an operator can remove the cause of an error. */
 static bool is_permanent(int status, const struct ms_err *err)
 {
@@ -369,11 +385,7 @@ static bool is_permanent(int status, const struct ms_err *err)
                (!message_error_has(err, "space") && !message_error_has(err, "corrupt"));
     }
     if (status == MS_EPERM) {
-        /*
-         * Retry after token errors, because frequent changes to the users can invalidate several
-         * tokens in a row.
-         */
-        return !message_error_has(err, "auth token") && !message_error_has(err, "auth store");
+        return !is_token_error(status, err);
     }
     return status == MS_EUSAGE || status == MS_EBUSY || status == MS_EEXIST;
 }
@@ -391,7 +403,7 @@ static int run(struct mirror *mirror, struct ms_err *err)
         int rc = attempt(mirror, err);
 
         if (mirror->is_once && rc != MS_EVERSION &&
-            (attempts >= ONCE_ATTEMPTS_MAX || (!copier_can_recover(rc) && rc != MS_EPEER))) {
+            (attempts >= ONCE_ATTEMPTS_MAX || !is_transient(rc, err))) {
             return rc;
         }
         if (!mirror->is_once && ctl_signals_pending(target->interrupt_fd)) {
