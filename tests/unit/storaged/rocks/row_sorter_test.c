@@ -183,6 +183,32 @@ Test(row_sorter, returns_no_corrupt_row)
     cr_assert_lt(count_found(1), ROWS);
 }
 
+/* A read can fail when the merge starts, or when a run needs more of its records. */
+Test(row_sorter, deletes_its_file_after_a_failed_read)
+{
+    for (int is_merging = 0; is_merging <= 1; is_merging++) {
+        struct rocks_slice row;
+        int write_only;
+        int fd;
+
+        rocks_row_sorter_destroy(sorter);
+        fill((struct rocks_row_sorter_options){0}, ROWS);
+        fd = temporary_file();
+        write_only = open(store.dir, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+        if (is_merging) {
+            rocks_row_sorter_finish(sorter);
+            cr_assert(rocks_row_sorter_find(sorter, rev_of(0), &row));
+        }
+        cr_assert_eq(dup2(write_only, fd), fd);
+        cr_assert_eq(close(write_only), 0);
+        if (!is_merging) {
+            rocks_row_sorter_finish(sorter);
+        }
+        cr_assert_not(rocks_row_sorter_find(sorter, rev_of(ROWS - 1), &row));
+        cr_assert_eq(fcntl(fd, F_GETFD), -1);
+    }
+}
+
 Test(row_sorter, deletes_its_file_when_the_disk_fills_up)
 {
     int fd;
