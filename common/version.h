@@ -27,7 +27,7 @@ uint32_t ms_version_cluster_max(void);
 
 /*
  * Returns MS_OK if this build supports the cluster version `version`, and MS_EVERSION otherwise.
- * `subject` names the data that requires the version, and starts the error message.
+ * The error message begins with `subject`, which should name the data that requires the version.
  */
 int ms_version_check_cluster(uint64_t version, const char *subject, struct ms_err *err);
 

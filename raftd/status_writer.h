@@ -70,8 +70,8 @@ void status_writer_set_fallbacks(struct status_writer *status_writer, node_id id
                                  const char name[static MS_MEMBER_NAME_BYTES]);
 
 /*
- * Returns the status for editing. The caller may change only the members and health_expires_ns. The
- * next status_writer_update() publishes the changes.
+ * Returns the status for editing. The caller may change only the list of cluster members and the
+ * field health_expires_ns. The next status_writer_update() publishes the changes.
  */
 struct ms_raft_status *status_writer_edit_members(struct status_writer *status_writer);
 

@@ -34,7 +34,7 @@ struct applier {
     raft_index next_index;     /* log index that the next entry must have */
     uint64_t committed_ns;
 
-    /* The batch: the entries that have been received and are applied next. */
+    /* The batch: received entries that are waiting to be applied. */
     struct apply_entry batch[APPLIER_BATCH_ENTRIES];
     size_t batch_count;
     /* buffer that holds the data of the entries in the batch */

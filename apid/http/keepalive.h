@@ -45,8 +45,9 @@ enum keepalive_action keepalive_check(struct keepalive *state,
  * Records a ping from the client. Returns false if the client has pinged too early three times
  * since the server last sent HEADERS or DATA.
  *
- * A ping is too early if it comes less than min_time_ms after the previous ping. Set is_needless if
- * the client has no open call; pings must then be two hours apart.
+ * A ping is too early if it comes less than min_time_ms after the previous ping. is_needless means
+ * that the client has no open call, and so no reason to ping. The minimum interval is then two
+ * hours.
  */
 bool keepalive_allows_ping(struct keepalive *state, const struct keepalive_options *options,
                            bool is_needless, struct ms_instant now);

@@ -69,8 +69,9 @@ void store_cursor_seek(struct store_cursor *cursor, const struct ms_op *range,
                        const struct ms_outline *outline);
 
 /*
- * Reads the next page. No more keys are added once the page has reached page_bytes, so only its
- * last key can exceed that limit. The `done` callback may run before this function returns.
+ * Reads the next page. Keys are added until the page has at least page_bytes, so the page can be
+ * larger than that by up to one key and its value. The `done` callback may run before this function
+ * returns.
  */
 void store_cursor_read(struct store_cursor *cursor, size_t page_bytes);
 

@@ -35,9 +35,9 @@ struct ms_key_counter *ms_key_counter_create(const struct ms_key_counter_options
 void ms_key_counter_destroy(struct ms_key_counter *counter);
 
 /*
- * Sets *keys to the number of keys in the whole range. If the read starts close to a cached count,
- * it is taken to continue that paginated read, and the old cache entry is removed. Any error comes
- * from `reader`. After MS_EAGAIN, call this function again to resume.
+ * Sets *keys to the number of keys in the whole range. Removes the cache entry that it used if an
+ * earlier page of the same read probably stored that entry. Any error comes from `reader`. After
+ * MS_EAGAIN, call this function again to resume.
  */
 int ms_key_counter_run(struct ms_key_counter *counter, const struct ms_kv_reader *reader,
                        uint64_t *keys);

@@ -181,7 +181,8 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
         return rc;
     }
     if (lease_table->by_id.count == LEASES_MAX) {
-        return ms_err_set(err, MS_ECORRUPT, 0, "the lease records exceed the lease limit");
+        return ms_err_set(err, MS_ECORRUPT, 0,
+                          "the store contains more than the maximum number of leases");
     }
     lease = malloc(sizeof(*lease));
     if (lease == NULL) {

@@ -25,7 +25,7 @@
  */
 #define INSTALL_BYTES ((size_t)4 << 20)
 
-/* Memory for sorting the versions during an export, unless the node's memory limit is low. */
+/* The most memory that an export uses for sorting rows. A node with little memory uses less. */
 #define SORTER_BYTES (UINT64_C(16) << 20)
 
 struct engine_snapshot {

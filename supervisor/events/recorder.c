@@ -82,8 +82,8 @@ static bool write_slots(struct job *job, int fd)
 }
 
 /*
- * Writes changed events to the file. The file is opened each time, so that it is created again if
- * it was deleted.
+ * Writes the job's event slots to the file. The file is opened each time, so that it is created
+ * again if it was deleted.
  */
 static void run_job(void *ctx)
 {

@@ -23,9 +23,10 @@
 struct backup_options {
     const char *file;
     const char *dir;
-    const char *source;  /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
-    uint64_t keep;       /* With `dir`, the number of backups to keep, or 0 for all. */
-    const char *wal_dir; /* The node's --wal-dir, whose disk must not be filled, or NULL. */
+    const char *source; /* With `dir`, the SOURCE part of the file name; see backup/series.h. */
+    uint64_t keep;      /* With `dir`, the number of backups to keep, or 0 for all. */
+    /* The node's --wal-dir, or NULL. A backup on the same disk leaves free space for the log. */
+    const char *wal_dir;
     const struct ms_cluster_keys *keys;
     bool is_sandboxed; /* True to verify the backup in a sandbox. */
     struct backup_monitor monitor;
