@@ -6,12 +6,17 @@
 #include "storaged/offline/replay.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/be.h"
+#include "common/clock.h"
 #include "common/config/config.h"
 #include "common/file.h"
 #include "common/kv/memdb_layout.h"
@@ -40,28 +45,130 @@ struct replay {
      */
     struct engine_sink next;
     uint64_t created_ms; /* Creation time of the backup. */
-    /* Revisions up to this one are exported unchanged. Later ones have `shift` added to them. */
+    /* Revisions up to this one keep their numbers. It is UINT64_MAX while the state is loaded. */
     uint64_t last_stable_revision;
-    /*
-     * Amount added to the revisions after last_stable_revision. It is 0 until replay_finish() is
-     * called.
-     */
-    uint64_t shift;
+    /* The later revisions that occur in the result. replay_finish() sorts them. */
+    uint64_t *replayed;
+    size_t replayed_count;
+    size_t replayed_capacity;
+    uint64_t base_revision; /* The new numbers follow this one. */
     struct engine_rev revs[ENGINE_REVS_MAX];
 };
 
-/* ---- loading and exporting the content ---- */
+/* ---- renumbering ---- */
 
-static uint64_t shifted_revision(const struct replay *replay, uint64_t revision)
+static int add_replayed(struct replay *replay, uint64_t revision, struct ms_err *err)
 {
-    return revision > replay->last_stable_revision ? revision + replay->shift : revision;
+    if (revision <= replay->last_stable_revision) {
+        return MS_OK;
+    }
+    if (MS_ARRAY_RESERVE(&replay->replayed, &replay->replayed_capacity,
+                         replay->replayed_count + 1) != MS_OK) {
+        return ms_err_set(err, MS_ENOMEM, 0,
+                          "out of memory while applying the log entries of the backup");
+    }
+    replay->replayed[replay->replayed_count++] = revision;
+    return MS_OK;
 }
+
+static int skip_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
+                       size_t value_bytes, struct ms_err *err)
+{
+    (void)ctx;
+    (void)name;
+    (void)name_bytes;
+    (void)value;
+    (void)value_bytes;
+    (void)err;
+    return MS_OK;
+}
+
+static int skip_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
+                    size_t count, struct ms_err *err)
+{
+    (void)ctx;
+    (void)key;
+    (void)key_bytes;
+    (void)revs;
+    (void)count;
+    (void)err;
+    return MS_OK;
+}
+
+/* A create revision needs its own entry, because it may be compacted or come from an import. */
+static int collect_change(void *ctx, const struct engine_change *change, struct ms_err *err)
+{
+    const int rc = add_replayed(ctx, change->kv.mod_revision, err);
+
+    return rc == MS_OK ? add_replayed(ctx, change->kv.create_revision, err) : rc;
+}
+
+static int compare_revisions(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left;
+    const uint64_t b = *(const uint64_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+/* Fills replay->replayed, in ascending order and without duplicates. */
+static int collect_replayed(struct replay *replay, struct ms_err *err)
+{
+    const struct engine_sink sink = {skip_record, skip_key, collect_change, replay};
+    struct engine_snapshot *snapshot;
+    size_t distinct = 1;
+    int rc = engine_snapshot_begin(replay->engine, &snapshot, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    rc = engine_snapshot_export(replay->engine, snapshot, &sink, err);
+    engine_snapshot_end(replay->engine, snapshot);
+    if (rc != MS_OK || replay->replayed_count == 0) {
+        return rc;
+    }
+    qsort(replay->replayed, replay->replayed_count, sizeof(*replay->replayed), compare_revisions);
+    for (size_t i = 1; i < replay->replayed_count; i++) {
+        if (replay->replayed[i] != replay->replayed[distinct - 1]) {
+            replay->replayed[distinct++] = replay->replayed[i];
+        }
+    }
+    replay->replayed_count = distinct;
+    return MS_OK;
+}
+
+/*
+ * Returns the new number of a revision. The replayed revisions get consecutive numbers. Adding a
+ * constant would also preserve the jumps that imports and promotions make, and the result could
+ * then be years ahead of the revision clock.
+ */
+static uint64_t renumbered(const struct replay *replay, uint64_t revision)
+{
+    size_t low = 0;
+    size_t high = replay->replayed_count;
+
+    if (revision <= replay->last_stable_revision) {
+        return revision;
+    }
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (replay->replayed[middle] <= revision) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return replay->base_revision + low;
+}
+
+/* ---- loading and exporting the content ---- */
 
 static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
                           size_t value_bytes, struct ms_err *err)
 {
     const struct replay *replay = ctx;
-    uint8_t shifted[LEASE_ATTACHMENT_NAME_BYTES];
+    uint8_t renamed[LEASE_ATTACHMENT_NAME_BYTES];
 
     if (snapshot_log_suffix_is_record(name)) {
         return MS_OK;
@@ -70,11 +177,11 @@ static int forward_record(void *ctx, const uint8_t *name, size_t name_bytes, con
      * A lease attachment record links a key to its lease, and the record's name contains the key's
      * mod revision. Renumber that revision in the same way as the key's own revision.
      */
-    if (name[0] == ENGINE_RECORD_ATTACHED && name_bytes == sizeof(shifted)) {
-        uint8_t *revision = shifted + LEASE_ATTACHMENT_REVISION_OFFSET;
+    if (name[0] == ENGINE_RECORD_ATTACHED && name_bytes == sizeof(renamed)) {
+        uint8_t *revision = renamed + LEASE_ATTACHMENT_REVISION_OFFSET;
 
-        name = memcpy(shifted, name, sizeof(shifted));
-        ms_be_put_u64(revision, shifted_revision(replay, ms_be_get_u64(revision)));
+        name = memcpy(renamed, name, sizeof(renamed));
+        ms_be_put_u64(revision, renumbered(replay, ms_be_get_u64(revision)));
     }
     return replay->next.record(replay->next.ctx, name, name_bytes, value, value_bytes, err);
 }
@@ -87,7 +194,7 @@ static int forward_key(void *ctx, const uint8_t *key, size_t key_bytes,
     assert(count <= ENGINE_REVS_MAX);
     for (size_t i = 0; i < count; i++) {
         replay->revs[i] = revs[i];
-        replay->revs[i].revision = shifted_revision(replay, revs[i].revision);
+        replay->revs[i].revision = renumbered(replay, revs[i].revision);
     }
     return replay->next.key(replay->next.ctx, key, key_bytes, replay->revs, count, err);
 }
@@ -97,8 +204,8 @@ static int forward_change(void *ctx, const struct engine_change *change, struct 
     const struct replay *replay = ctx;
     struct engine_change copy = *change;
 
-    copy.kv.create_revision = shifted_revision(replay, change->kv.create_revision);
-    copy.kv.mod_revision = shifted_revision(replay, change->kv.mod_revision);
+    copy.kv.create_revision = renumbered(replay, change->kv.create_revision);
+    copy.kv.mod_revision = renumbered(replay, change->kv.mod_revision);
     return replay->next.change(replay->next.ctx, &copy, err);
 }
 
@@ -169,6 +276,7 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
                           "out of memory while applying the log entries of the backup");
     }
     replay->dir_fd = -1;
+    replay->last_stable_revision = UINT64_MAX;
     (void)snprintf(replay->directory, sizeof(replay->directory), "%s", directory);
     rc = disk_dir_open(directory, &replay->dir_fd, err);
     if (rc == MS_OK) {
@@ -207,27 +315,43 @@ int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info
 
 int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err)
 {
-    int rc = engine_snapshot_begin(replay->engine, &replay->result, err);
+    int rc = collect_replayed(replay, err);
 
+    if (rc == MS_OK) {
+        rc = engine_snapshot_begin(replay->engine, &replay->result, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
     engine_snapshot_info(replay->engine, replay->result, out);
-    replay->shift = revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0),
-                                                out->meta.revision) -
-                    replay->last_stable_revision;
-    out->meta.revision = shifted_revision(replay, out->meta.revision);
+    replay->base_revision = revision_bump_next_revision(
+        revision_bump_first_term(replay->created_ms, 0), out->meta.revision);
+    out->meta.revision = renumbered(replay, out->meta.revision);
     out->meta.compact_revision = out->meta.revision;
-    out->compacted_to = shifted_revision(replay, out->compacted_to);
+    out->compacted_to = renumbered(replay, out->compacted_to);
     return MS_OK;
 }
 
 int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err)
 {
-    const struct engine_sink shifting = forwarding_sink(replay);
+    const struct engine_sink renumbering = forwarding_sink(replay);
 
     replay->next = *sink;
-    return engine_snapshot_export(replay->engine, replay->result, &shifting, err);
+    return engine_snapshot_export(replay->engine, replay->result, &renumbering, err);
+}
+
+void replay_wait_for_clock(const struct replay *replay)
+{
+    const uint64_t span_ms = replay->replayed_count / REVISION_BUMP_PER_TERM + 1;
+    const uint64_t now_ms = ms_clock_wall_ms();
+    /* If the backup is dated in the future, a clock is wrong. The caller warns about that. */
+    const uint64_t passed_ms = now_ms - MIN(now_ms, replay->created_ms);
+    const uint64_t wait_ms = span_ms - MIN(span_ms, passed_ms);
+    struct timespec left = {.tv_sec = (time_t)(wait_ms / 1000),
+                            .tv_nsec = (long)(wait_ms % 1000 * MS_CLOCK_NS_PER_MS)};
+
+    while (nanosleep(&left, &left) != 0 && errno == EINTR) {
+    }
 }
 
 void replay_destroy(struct replay *replay)
@@ -245,5 +369,6 @@ void replay_destroy(struct replay *replay)
     (void)unlinkat(replay->dir_fd, MS_MEMDB_LOCK_FILE, 0);
     (void)rmdir(replay->directory);
     ms_file_close(replay->dir_fd);
+    free(replay->replayed);
     free(replay);
 }

@@ -18,6 +18,12 @@
 #include "common/err.h"
 #include "storaged/engine/engine.h"
 
+/*
+ * An arbitrary number that becomes part of the restored cluster's ID. Change it whenever the
+ * replayed revisions are renumbered differently.
+ */
+#define REPLAY_NUMBERING_ID UINT64_C(0x9e3779b97f4a7c15)
+
 struct replay;
 
 /*
@@ -46,6 +52,13 @@ int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struc
  * function returns that error.
  */
 int replay_export(struct replay *replay, const struct engine_sink *sink, struct ms_err *err);
+
+/*
+ * Blocks until the revision clock (common/kv/revision_clock.h) has passed the replayed revisions,
+ * so that the restored cluster can derive its first revision from the clock. The wait is at most
+ * one millisecond for every REVISION_BUMP_PER_TERM of those revisions.
+ */
+void replay_wait_for_clock(const struct replay *replay);
 
 /* Frees the replay and removes its directory. May be called at any stage. Accepts NULL. */
 void replay_destroy(struct replay *replay);

@@ -4,9 +4,13 @@
  */
 #include "storaged/offline/extract.h"
 
+#include <poll.h>
+
 #include "common/clock.h"
 #include "common/kv/state_check.h"
 #include "common/version.h"
+#include "storaged/apply/revision_bump.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
 #define ENTRIES 3
@@ -15,40 +19,61 @@ static struct log_store *open_log(const struct site *site)
 {
     struct log_store *store;
     char path[400];
+    const struct wal_options options = {
+        .directory = path, .segment_bytes = wal_segment_bytes_for(site->config.max_request_bytes)};
 
     (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_WAL, site->node_dir);
-    MUST(wal_open(&(struct wal_options){.directory = path, .segment_bytes = WAL_SEGMENT_BYTES_MIN},
-                  &store, NULL, err));
+    MUST(wal_open(&options, &store, NULL, err));
     return store;
+}
+
+/* Syncs the log, and waits for the next segment if necessary. */
+static void sync_log(struct log_store *store)
+{
+    struct pollfd event = {.fd = log_store_event_fd(store), .events = POLLIN};
+    int rc;
+
+    while ((rc = log_store_sync(store, NULL)) == MS_EAGAIN) {
+        cr_assert_eq(poll(&event, 1, TEST_TIMEOUT_MS), 1, "timed out waiting for a segment");
+        log_store_service(store);
+    }
+    cr_assert_eq(rc, MS_OK);
 }
 
 /*
  * Appends entries that are not known to be committed. The second entry is a configuration change,
- * and the others are puts.
+ * and the others are puts. With is_new_term, they trigger the revision bump of the earlier restore.
  */
-static void append_entries(const struct site *site)
+static void append_entries(const struct site *site, uint32_t count, bool is_new_term)
 {
     struct log_store *store = open_log(site);
-    struct log_entry entries[ENTRIES];
-    uint8_t data[ENTRIES][MS_COMMAND_HEADER_BYTES + 8];
     struct log_state state;
 
     log_store_state(store, &state);
     state.hard_state.term++;
-    for (uint32_t i = 0; i < ENTRIES; i++) {
+    MUST(log_store_append(store, NULL, 0, &state.hard_state, err));
+    for (uint32_t i = 0; i < count; i++) {
         const uint8_t key[] = {'n', 'e', 'w', (uint8_t)i};
         const struct ms_command put = {
             .kind = MS_COMMAND_PUT, .key = key, .key_bytes = sizeof(key)};
-
-        ms_command_encode(&put, data[i]);
-        entries[i] = (struct log_entry){.term = state.hard_state.term,
+        uint8_t data[MS_COMMAND_HEADER_BYTES + 8];
+        const struct log_entry entry = {.term =
+                                            is_new_term ? state.hard_state.term : state.last_term,
                                         .index = state.last_index + 1 + i,
                                         .type = i == 1 ? MS_ENTRY_CONF_CHANGE_V2 : MS_ENTRY_NORMAL,
-                                        .data = data[i],
+                                        .data = data,
                                         .data_bytes = (uint32_t)ms_command_encoded_bytes(&put)};
+        int rc;
+
+        ms_command_encode(&put, data);
+        rc = log_store_append(store, &entry, 1, NULL, NULL);
+        if (rc == MS_EAGAIN) {
+            sync_log(store);
+            rc = log_store_append(store, &entry, 1, NULL, NULL);
+        }
+        cr_assert_eq(rc, MS_OK);
     }
-    MUST(log_store_append(store, entries, ENTRIES, &state.hard_state, err));
-    MUST(log_store_sync(store, err));
+    sync_log(store);
     log_store_destroy(store);
 }
 
@@ -66,20 +91,30 @@ static int extract(struct site *site, struct ms_err *cause)
     return rc;
 }
 
+static void read_restored_header(const struct site *site, struct engine_snapshot_info *out)
+{
+    struct snapshot_files *files;
+    struct snapshot_file file;
+    char path[400];
+
+    (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site->node_dir);
+    MUST(snapshot_files_open(path, &files, err));
+    MUST(snapshot_files_get(files, 0, &file));
+    MUST(snapshot_files_info(files, &file, out, err));
+    snapshot_files_close(files);
+}
+
 Test(extract, restore_applies_the_extracted_log_suffix)
 {
     static struct engine_snapshot_info info;
     static struct site site;
-    struct snapshot_files *files;
-    struct snapshot_file file;
     struct log_store *store;
     struct log_state state;
     uint64_t cluster_id;
-    char path[400];
 
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &cluster_id, err));
-    append_entries(&site);
+    append_entries(&site, ENTRIES, true);
     MUST(extract(&site, err));
     MUST(site_check_backup(&site, err));
     MUST(site_restore(&site, &cluster_id, err));
@@ -98,14 +133,35 @@ Test(extract, restore_applies_the_extracted_log_suffix)
      * reuse the revisions just above the backup's, because the old cluster might have used them for
      * other changes.
      */
-    (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site.node_dir);
-    MUST(snapshot_files_open(path, &files, err));
-    MUST(snapshot_files_get(files, 0, &file));
-    MUST(snapshot_files_info(files, &file, &info, err));
+    read_restored_header(&site, &info);
     cr_assert_gt(info.meta.revision, site.meta.revision + 1000000);
     cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1,
                  "every entry except the second must add a key");
-    snapshot_files_close(files);
+    site_fini(&site);
+}
+
+/* The writes of this log are replayed faster than the revision clock advances. */
+Test(extract, restore_of_a_long_log_continues_at_the_revision_clock)
+{
+    static struct engine_snapshot_info info;
+    static struct site site;
+    uint64_t cluster_id;
+    struct log_store *store;
+    struct log_state state;
+
+    site_init(&site, &memory_kind);
+    MUST(site_restore(&site, &cluster_id, err));
+    append_entries(&site, 1500 * REVISION_BUMP_PER_TERM, false);
+    MUST(extract(&site, err));
+    MUST(site_check_backup(&site, err));
+    MUST(site_restore(&site, &cluster_id, err));
+
+    store = open_log(&site);
+    log_store_state(store, &state);
+    log_store_destroy(store);
+    read_restored_header(&site, &info);
+    cr_assert_eq(revision_bump_next_revision(state.hard_state.term, info.meta.revision),
+                 state.hard_state.term * REVISION_BUMP_PER_TERM);
     site_fini(&site);
 }
 
