@@ -404,6 +404,8 @@ class Behavior(MirrorCase):
                      "role grant-permission app read /app/ --prefix", "role grant-permission app read /old",
                      "auth enable"):
             self.at_source(*line.split())
+        self.ctl("mirror", "demote", "--from", self.source.url, "--from-user=alice:a", status=FAILED)
+        self.assertIn(f"the source http://{self.source.url} must be allowed", self.stderr)
         self.once("--from-user=mirror:m", status=USAGE)
         self.assertIn("--user", self.stderr)
         self.assertEqual(self.raw("list", "--count"), "0")

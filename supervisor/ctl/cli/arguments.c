@@ -212,8 +212,13 @@ static int bind_operands(struct arguments *arguments, struct ms_err *err)
 
 int arguments_bind(struct arguments *arguments, const struct syntax *syntax, struct ms_err *err)
 {
-    int rc = arguments_forbid(arguments, ~syntax->options, syntax->name, err);
+    const bool has_subcommand = syntax->subcommand != NULL;
+    char command[64];
+    int rc;
 
+    (void)snprintf(command, sizeof(command), "%s%s%s", syntax->name, has_subcommand ? " " : "",
+                   has_subcommand ? syntax->subcommand : "");
+    rc = arguments_forbid(arguments, ~syntax->options, command, err);
     arguments->syntax = syntax;
     for (enum option_id id = 0; rc == MS_OK && id < OPTION_END; id++) {
         if ((syntax->options & OPTION_BIT(id)) != 0) {

@@ -132,6 +132,14 @@ int copy_attach_identify_source(struct copier *copier, uint64_t *source_id, stru
 
     if (rc == MS_OK) {
         rc = copy_source_probe(&copier->source, &source, err);
+        if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
+            const struct client *client = copier->source.client;
+
+            return ms_err_set(err, rc, 0,
+                              "permission denied: the user of the source %s must be allowed to "
+                              "read all keys",
+                              client->endpoints[client->current]);
+        }
     }
     *source_id = source.cluster_id;
     if (rc != MS_OK || source.cluster_id != target.cluster_id) {
