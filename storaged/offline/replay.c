@@ -45,7 +45,7 @@ struct replay {
      */
     struct engine_sink next;
     uint64_t created_ms; /* Creation time of the backup. */
-    /* Revisions up to this one keep their numbers. It is UINT64_MAX while the state is loaded. */
+    /* Revisions up to this one keep their numbers. UINT64_MAX turns the renumbering off. */
     uint64_t last_stable_revision;
     /* The later revisions that occur in the result. replay_finish() sorts them. */
     uint64_t *replayed;
@@ -313,9 +313,10 @@ int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info
     return rc;
 }
 
-int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err)
+int replay_finish(struct replay *replay, struct replay_numbering numbering,
+                  struct engine_snapshot_info *out, struct ms_err *err)
 {
-    int rc = collect_replayed(replay, err);
+    int rc = numbering.keep_revisions ? MS_OK : collect_replayed(replay, err);
 
     if (rc == MS_OK) {
         rc = engine_snapshot_begin(replay->engine, &replay->result, err);
@@ -324,8 +325,13 @@ int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struc
         return rc;
     }
     engine_snapshot_info(replay->engine, replay->result, out);
-    replay->base_revision = revision_bump_next_revision(
-        revision_bump_first_term(replay->created_ms, 0), out->meta.revision);
+    if (numbering.keep_revisions) {
+        replay->last_stable_revision = UINT64_MAX;
+        return MS_OK;
+    }
+    replay->base_revision =
+        revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0),
+                                    MAX(out->meta.revision, numbering.min_revision));
     out->meta.revision = renumbered(replay, out->meta.revision);
     out->meta.compact_revision = out->meta.revision;
     out->compacted_to = renumbered(replay, out->compacted_to);

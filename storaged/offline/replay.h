@@ -10,7 +10,7 @@
  * the replayed revisions, in order, into an unused range (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
- * backup.
+ * backup and on struct replay_numbering.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_REPLAY_H
 #define METASTORE_STORAGED_OFFLINE_REPLAY_H
@@ -44,8 +44,15 @@ int replay_create(const char *directory, struct replay **out, struct engine_sink
 int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info *info,
                         struct engine_sink *suffix, struct ms_err *err);
 
+/* Chooses how replay_finish() numbers the replayed revisions. */
+struct replay_numbering {
+    bool keep_revisions;   /* True to keep the old cluster's numbers and its history. */
+    uint64_t min_revision; /* Otherwise, the new numbers are higher than this one. May be 0. */
+};
+
 /* Ends the replay and sets *out to the snapshot header of the resulting state. */
-int replay_finish(struct replay *replay, struct engine_snapshot_info *out, struct ms_err *err);
+int replay_finish(struct replay *replay, struct replay_numbering numbering,
+                  struct engine_snapshot_info *out, struct ms_err *err);
 
 /*
  * Writes the state that results from the replay to `sink`. If the sink returns an error, this

@@ -2,8 +2,18 @@
 import json
 import re
 import subprocess
+import time
 
 from fixture import CTL, ApiCase, Process, until
+
+# See common/kv/revision_clock.h.
+REVISION_EPOCH_S = 1577836800
+REVISIONS_PER_S = 64000
+
+
+def revision_by_clock(ahead_s=0):
+    """Returns the revision at which a cluster would continue if it were restored in ahead_s seconds."""
+    return int((time.time() + ahead_s - REVISION_EPOCH_S) * REVISIONS_PER_S)
 
 
 class MirrorCase(ApiCase):

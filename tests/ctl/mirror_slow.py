@@ -9,16 +9,13 @@ import unittest
 
 from fixture import (COMPACTED, CONDITION, CTL, DEAD_URL, FAILED, NOT_FOUND, UNAVAILABLE, USAGE, as_export, b64,
                      needs_etcd, until)
-from mirror_fixture import MirrorCase
+from mirror_fixture import MirrorCase, revision_by_clock
 from proxy import grpc_error, proxy
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/standby.md"
 MIRROR_CALL = "/metastorepb.Migration/Mirror"
 LEASES_CALL = "/etcdserverpb.Lease/LeaseLeases"
 USERS_CALL = "/etcdserverpb.Auth/UserList"
-# See common/kv/revision_clock.h.
-REVISION_EPOCH_S = 1577836800
-REVISIONS_PER_S = 64000
 
 
 class Interruptions(MirrorCase):
@@ -463,5 +460,5 @@ class Behavior(MirrorCase):
             self.assert_mirrored()
             self.assertGreater(int(self.at_source("put", "/after", "")), last)
         # A restore continues at the revision of its time, so the switchovers must not have passed that.
-        in_ten_seconds = (time.time() + 10 - REVISION_EPOCH_S) * REVISIONS_PER_S
+        in_ten_seconds = revision_by_clock(ahead_s=10)
         self.assertLess(int(self.at_source("put", "/last", "")), in_ten_seconds)

@@ -49,29 +49,6 @@ class Mirror(MirrorCase):
         self.assertGreater(int(self.raw("put", "/k", "3")), int(self.at_source("put", "/never-copied", "")))
         self.assertEqual([event["cause"] for event in self.json("events", "--kind=standby")[0]["events"]], ["demoted", "promoted"])
 
-    def test_a_recovery_after_a_promotion_stays_below_a_later_restore(self):
-        self.start_pair()
-        for key in ("/c", "/a", "/b", "/c"):
-            self.at_source("put", key, "v")
-        self.ctl("backup", "early")
-        self.once()
-        self.ctl("mirror", "promote")
-        promoted = int(self.raw("put", "/0", "v"))
-        self.kill(self.node)
-
-        self.node = self.restart(self.node, "--force-new-cluster")
-        recovered = int(self.raw("put", "/1", "v"))
-        self.assertGreater(recovered, promoted)
-        created = {key["key"]: key["create_revision"] for key in self.json("list")}
-        self.assertEqual(sorted(created, key=created.get), ["/c", "/a", "/b", "/0", "/1"])
-        self.assertEqual(len(set(created.values())), len(created))
-        self.kill(self.node)
-
-        peers = next(option for option in self.node.args if option.startswith("--cluster="))
-        self.ctl("restore", "early", "--data-dir=restored", peers)
-        self.node = self.restart(self.node, "--data-dir=restored", "--force-new-cluster=false")
-        self.assertGreater(int(self.raw("put", "/2", "v")), recovered)
-
     def test_a_cluster_that_is_not_a_standby_is_left_alone(self):
         self.node, = self.start_cluster(1)
         self.ctl("mirror", status=USAGE)

@@ -27,13 +27,12 @@ void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
     const uint64_t floor = (source_revision / FLOOR_STEP + 2) * FLOOR_STEP;
     const uint64_t by_clock = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
     /*
-     * Keep a standby's revision close to by_clock, the revision that a restore would derive from
-     * the current time. If the standby were far above by_clock, restoring a backup would move its
+     * Keep the target's revision close to by_clock, the revision that a restore would derive from
+     * the current time. If the target were far above by_clock, restoring a backup would move its
      * revision backward. `floor` can be hours ahead of the clock, so use a lower value unless the
      * source itself is that far ahead.
      */
-    const bool must_follow_clock =
-        sink->is_mirror && floor > by_clock && source_revision < by_clock + FLOOR_STEP;
+    const bool must_follow_clock = floor > by_clock && source_revision < by_clock + FLOOR_STEP;
 
     if (!must_follow_clock) {
         sink->floor = MAX(sink->floor, floor);
