@@ -406,8 +406,10 @@ Test(membership, different_lists_do_not_become_two_clusters)
     char urls[LIST_BYTES];
     struct ms_instant since;
 
-    spawn(1, peer_urls(1, 2, 3, 0), false);
+    /* Node 2 starts first. While it is down, the others rightly form a cluster without it. */
     spawn(2, peer_urls(1, 2, 4, 0), false);
+    wait_log(2, "msg=\"serving\"");
+    spawn(1, peer_urls(1, 2, 3, 0), false);
     spawn(3, peer_urls(1, 2, 3, 0), false);
     for (unsigned i = 1; i <= 3; i++) {
         wait_log(i, "a peer belongs to another cluster");
