@@ -259,7 +259,8 @@ def plan(quick):
               for path in sources("tests/stress/*.c")]
     jobs = first + system_jobs(drivers) + scripts + last + tooling + stress + crash_jobs(drivers)
     for job in jobs:
-        needs_rocksdb = "rocks" in job.name or job.name == "cluster@mixed"
+        # Without RocksDB, system/rocksdb checks that the node rejects the options for RocksDB.
+        needs_rocksdb = ("rocks" in job.name and job.name != "system/rocksdb") or job.name == "cluster@mixed"
         job.skip_if(needs_rocksdb and not WITH_ROCKSDB, "this build does not include RocksDB")
     return [job for job in jobs if job.quick or not quick]
 

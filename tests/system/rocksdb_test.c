@@ -24,7 +24,7 @@ Test(rocksdb, build_without_rocksdb_rejects_its_options)
         cr_assert(node_log_has(&node, options[i][0]));
     }
     cr_assert_eq(node_run(&node, &(struct node_launch){.arguments = shorthand}), 1);
-    cr_assert(node_log_has(&node, "this build does not include RocksDB support"));
+    cr_assert(node_log_has(&node, "this build does not include RocksDB"));
     cr_assert_not(files_exist(node.node_dir), "the node directory must not be created");
     node_finish(&node);
 }

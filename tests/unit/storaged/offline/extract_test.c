@@ -149,6 +149,9 @@ Test(extract, restore_of_a_long_log_continues_at_the_revision_clock)
     struct log_store *store;
     struct log_state state;
 
+#ifdef __SANITIZE_ADDRESS__
+    cr_skip_test("under AddressSanitizer, a replay is slower than the revision clock");
+#endif
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &cluster_id, err));
     append_entries(&site, 1500 * REVISION_BUMP_PER_TERM, false);
