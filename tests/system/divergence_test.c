@@ -30,8 +30,11 @@ enum {
      * value stays in one place.
      */
     VALUE_BYTES = 8192,
-    /* Memory mappings above this size are a sanitizer's shadow memory. */
-    MAPPING_BYTES_MAX = 256 << 20,
+    /*
+     * Memory mappings above this size are a sanitizer's shadow memory. The heap must stay below it,
+     * even with the 256 MiB of freed memory that AddressSanitizer keeps mapped.
+     */
+    MAPPING_BYTES_MAX = 1 << 30,
 };
 
 static const char *const on_memory[] = {"--state-check-interval", "100", NULL};
