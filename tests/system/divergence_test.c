@@ -130,14 +130,19 @@ static void put_value(void)
 static size_t flip_range(int fd, off_t from, size_t len_bytes, char byte)
 {
     char *bytes = malloc(len_bytes);
-    const ssize_t got = pread(fd, bytes, len_bytes, from);
     size_t count = 0;
 
-    for (char *at = bytes;
-         got > 0 && (at = memmem(at, (size_t)(bytes + got - at), marker, strlen(marker))) != NULL;
-         count++) {
-        at += strlen(marker);
-        cr_assert_eq(pwrite(fd, &byte, 1, from + (at - bytes)), 1);
+    for (const off_t end = from + (off_t)len_bytes; from < end;) {
+        const ssize_t got = pread(fd, bytes, (size_t)(end - from), from);
+
+        for (char *at = bytes; got > 0 && (at = memmem(at, (size_t)(bytes + got - at), marker,
+                                                       strlen(marker))) != NULL;
+             count++) {
+            at += strlen(marker);
+            cr_assert_eq(pwrite(fd, &byte, 1, from + (at - bytes)), 1);
+        }
+        /* A running process can unmap a part of the range. Continue after such a hole. */
+        from += got > 0 ? got : sysconf(_SC_PAGESIZE);
     }
     free(bytes);
     return count;
@@ -488,7 +493,7 @@ static void start_with_corrupt_sst(size_t at)
         const int fd = open(found.gl_pathv[i], O_RDWR | O_CLOEXEC);
         const ssize_t got = read(fd, bytes, sizeof(bytes));
 
-        cr_assert_gt(got, 0);
+        cr_assert_geq(got, 0); /* A node that is killed during a flush can leave an empty file. */
         if (memmem(bytes, (size_t)got, property, strlen(property)) != NULL) {
             bytes[0] ^= 1;
             cr_assert_eq(pwrite(fd, bytes, 1, 0), 1);
