@@ -9,7 +9,7 @@ import struct
 import subprocess
 import tempfile
 
-from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, ApiCase, Process, b64, free_ports, until
+from fixture import FAILED, LIVENESS_DEADLINE, NODE, TIMEOUT_S, ApiCase, Process, b64, free_ports, suspend, until
 
 ROOT, ALICE = "root:root-secret", "alice:alice-secret"
 DROPPED = "metastore_audit_dropped_lines_total"
@@ -205,7 +205,7 @@ class Audit(ApiCase):
         self.start("--request-timeout=1m")
         self.send("PUT", "/first", "v")
         self.take(1)
-        os.kill(self.worker("raftd"), signal.SIGSTOP)
+        suspend(self.worker("raftd"))
         self.grpc("KV/Put", b"\n\x01k", "-Hgrpc-timeout: 1m")
         self.expect("grpc Put key=k unknown error=timed out")
 
@@ -216,7 +216,7 @@ class Audit(ApiCase):
 
         # The client has reset the connection before apid accepts it.
         apid = self.worker("apid")
-        os.kill(apid, signal.SIGSTOP)
+        suspend(apid)
         connection = self.connect()
         connection.request("POST", "/v3/kv/txn", json.dumps({"success": [put("a")], "failure": [put("b")]}),
                            {"Grpc-Timeout": "1m"})

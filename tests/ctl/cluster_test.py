@@ -5,7 +5,7 @@ import re
 import signal
 import unittest
 
-from fixture import DEAD_URL, FAILED, NODE, USAGE, ApiCase, free_ports, until
+from fixture import DEAD_URL, FAILED, NODE, USAGE, ApiCase, free_ports, suspend, until
 from proxy import grpc_error, proxy
 
 ROOT, ALICE = "--user=root:root-secret", "--user=alice:alice-secret"
@@ -44,7 +44,7 @@ class Cluster(ApiCase):
 
         # A suspended raftd keeps its connections open, and leaves its last view on the status page.
         raftd = self.worker(nodes[2], "raftd")
-        os.kill(raftd, signal.SIGSTOP)
+        suspend(raftd)
         try:
             for node in nodes[:2]:
                 until(lambda: self.gauges(node) == [3, 2, 1, 0])

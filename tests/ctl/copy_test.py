@@ -2,7 +2,7 @@
 import os
 import signal
 
-from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd
+from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd, suspend
 from proxy import proxy
 
 
@@ -77,7 +77,7 @@ class Copies(NodeCase):
         self.assertEqual(self.content(), self.content(*source))
         self.assertEqual(self.json("get", "/a")[0]["mod_revision"], self.json("get", "/b")[0]["mod_revision"])
 
-        mirror.send_signal(signal.SIGSTOP)
+        suspend(mirror.pid)
         self.ctl(*source, "put", "/last", "")
         mirror.terminate()
         mirror.send_signal(signal.SIGCONT)

@@ -10,7 +10,7 @@ import signal
 import time
 import unittest
 
-from fixture import CTL, DEAD_URL, FAILED, UNAVAILABLE, USAGE, ApiCase, b64, free_ports, until
+from fixture import CTL, DEAD_URL, FAILED, UNAVAILABLE, USAGE, ApiCase, b64, free_ports, suspend, until
 
 
 class EventsCase(ApiCase):
@@ -42,7 +42,7 @@ class EventsCase(ApiCase):
     @contextlib.contextmanager
     def suspended(self, node, name):
         pid = self.worker(node, name)
-        os.kill(pid, signal.SIGSTOP)
+        suspend(pid)
         try:
             yield
         finally:
@@ -173,7 +173,7 @@ class OneNode(EventsCase):
             self.kill_worker(self.node, "raftd")
         self.assertEqual([event["count"] for event in self.find(self.node, cause="killed")], [1, 1, 1, 1, 4])
         self.assertRegex(self.admin("events"), r"raftd .* signal 9 \(SIGKILL\) \(4 similar events until 2")
-        os.kill(self.worker(self.node, "apid"), signal.SIGSTOP)
+        suspend(self.worker(self.node, "apid"))
         self.wait_for(self.node, cause="hung", worker="apid")
 
     def test_history_survives_restarts_and_corruption(self):

@@ -32,6 +32,22 @@ def until(condition):
         time.sleep(0.01)
 
 
+def suspend(pid):
+    """Sends SIGSTOP, and waits until every thread has stopped.
+
+    The kernel stops the other threads only after one thread has been scheduled and has taken the signal.
+    """
+    def is_running(thread):
+        try:
+            with open(f"/proc/{pid}/task/{thread}/stat") as file:
+                return file.read().rpartition(")")[2].split()[0] not in "TZX"
+        except (FileNotFoundError, ProcessLookupError):
+            return False
+
+    os.kill(pid, signal.SIGSTOP)
+    until(lambda: not any(map(is_running, os.listdir(f"/proc/{pid}/task"))))
+
+
 def free_ports(count):
     program = os.path.join(os.path.dirname(__file__), "..", "conformance", "free_ports.py")
     return [int(port) for port in subprocess.check_output([program, str(count)]).split()]
@@ -118,8 +134,8 @@ class Case(unittest.TestCase):
     def freeze(self, node):
         """Suspends a node, so that it accepts connections but never responds."""
         workers = self.json("-S", node.socket, "status")[0]["workers"]
-        node.send_signal(signal.SIGSTOP)
-        os.kill(next(worker["pid"] for worker in workers if worker["name"] == "apid"), signal.SIGSTOP)
+        suspend(node.pid)
+        suspend(next(worker["pid"] for worker in workers if worker["name"] == "apid"))
 
     def execute(self, *args, status=0, stdin="", **env):
         """Runs a command and returns its standard output. Stores its standard error in self.stderr.

@@ -2,7 +2,7 @@
 import os
 import signal
 
-from fixture import COMPACTED, CTL, FAILED, NODE, NOT_FOUND, NodeCase, free_ports, needs_etcd, until
+from fixture import COMPACTED, CTL, FAILED, NODE, NOT_FOUND, NodeCase, free_ports, needs_etcd, suspend, until
 
 
 class Migration(NodeCase):
@@ -85,7 +85,7 @@ class Migration(NodeCase):
         self.ctl("-e", source, "put", "k", "v")
         nodes[0].socket = f"{self.dir}/{ports[0]}/1/admin.sock"
         apid = next(w["pid"] for w in self.json("-S", nodes[0].socket, "status")[0]["workers"] if w["name"] == "apid")
-        os.kill(apid, signal.SIGSTOP)
+        suspend(apid)
         try:
             migration = self.spawn("sh", "-c", 'exec "$@" 2>&1', "sh", CTL, "import", "--from", source, "--once",
                                    "-e", target)

@@ -6,7 +6,7 @@ import os
 import select
 import signal
 
-from fixture import TIMEOUT_S, Case, until
+from fixture import TIMEOUT_S, Case, suspend, until
 
 
 class Sessions(Case):
@@ -39,7 +39,7 @@ class Sessions(Case):
 
     def suspend(self, node, name):
         pid = self.worker(node, name)
-        os.kill(pid, signal.SIGSTOP)
+        suspend(pid)
         self.addCleanup(os.kill, pid, signal.SIGCONT)
         return pid
 

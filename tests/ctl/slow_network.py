@@ -11,7 +11,7 @@ import signal
 import time
 import unittest
 
-from fixture import NODE, TIMEOUT_S, Case, until
+from fixture import NODE, TIMEOUT_S, Case, suspend, until
 
 EMULATOR = os.path.join(os.path.dirname(NODE), "link-emulator")
 PREVIOUS = os.environ.get("MS_PREVIOUS_BINARY")
@@ -146,7 +146,7 @@ class Other(LinkCase):
         self.in_background(self.request, self.leader, "PUT", "/large", os.urandom(LARGE_BYTES))
         until(lambda: self.sent_bytes(self.leader, self.followers[0]) > 200000)
         raftd = next(worker["pid"] for worker in workers if worker["name"] == "raftd")
-        os.kill(raftd, signal.SIGSTOP)
+        suspend(raftd)
         self.addCleanup(os.kill, raftd, signal.SIGKILL)
         started = time.monotonic()
         until(lambda: self.status(self.followers[0])["raftTerm"] != self.term)

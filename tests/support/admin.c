@@ -165,7 +165,7 @@ pid_t admin_kill_worker(const struct node *node, const char *name, int signal_nu
     pid_t pid = admin_worker(node, name).pid;
 
     check_that(pid > 0, "%s is not running", name);
-    check_that(kill(pid, signal_number) == 0, "kill %s (pid %d): %s", name, pid, strerror(errno));
+    check_that(node_signal(pid, signal_number), "kill %s (pid %d): %s", name, pid, strerror(errno));
     if (signal_number != SIGSTOP && signal_number != SIGCONT) {
         check_that(node_wait_gone(pid, NODE_DEADLINE_MS), "%s (pid %d) did not exit", name, pid);
     }

@@ -50,8 +50,8 @@ size_t admin_workers(const struct node *node, struct admin_worker *out, size_t m
 struct admin_worker admin_worker(const struct node *node, const char *name);
 
 /*
- * Sends a signal to a worker and returns its pid. Waits for the worker to exit unless the signal is
- * SIGSTOP or SIGCONT.
+ * Sends a signal to a worker and returns its pid. After SIGSTOP, waits until the worker has
+ * stopped. After any other signal except SIGCONT, waits until the worker has exited.
  */
 pid_t admin_kill_worker(const struct node *node, const char *name, int signal_number);
 

@@ -273,7 +273,7 @@ bool cluster_signal_worker(const struct cluster *cluster, size_t position, const
 {
     pid_t pid = cluster_worker(cluster, position, name);
 
-    return pid > 0 && kill(pid, signal_number) == 0;
+    return pid > 0 && node_signal(pid, signal_number);
 }
 
 void cluster_signal_all(const struct cluster *cluster, size_t position, int signal_number)
@@ -293,6 +293,19 @@ void cluster_signal_all(const struct cluster *cluster, size_t position, int sign
     }
 }
 
+void cluster_suspend(const struct cluster *cluster, size_t position)
+{
+    const pid_t supervisor = cluster->nodes[position].node.pid;
+    pid_t pids[CLUSTER_WORKERS_MAX];
+    size_t count;
+
+    check_that(node_signal(supervisor, SIGSTOP), "the node is not running");
+    count = children_of(supervisor, pids, CLUSTER_WORKERS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        (void)node_signal(pids[i], SIGSTOP);
+    }
+}
+
 void cluster_kill(struct cluster *cluster, size_t position, bool power_cut)
 {
     struct node *node = &cluster->nodes[position].node;
@@ -300,7 +313,7 @@ void cluster_kill(struct cluster *cluster, size_t position, bool power_cut)
     size_t count;
 
     /* Stop the supervisor so that it cannot start new workers while its children are listed. */
-    (void)kill(node->pid, SIGSTOP);
+    (void)node_signal(node->pid, SIGSTOP);
     count = children_of(node->pid, pids, CLUSTER_WORKERS_MAX);
     (void)kill(node->pid, SIGKILL);
     for (size_t i = 0; i < count; i++) {

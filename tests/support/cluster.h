@@ -105,11 +105,13 @@ void cluster_kill(struct cluster *cluster, size_t position, bool power_cut);
 /* Returns the pid of a node's worker, such as "raftd", or 0 if that worker is not running. */
 pid_t cluster_worker(const struct cluster *cluster, size_t position, const char *name);
 
-/* Sends a signal to a worker. Returns false if the worker is not running. */
+/* Sends a signal to a worker with node_signal(). Returns false if the worker is not running. */
 bool cluster_signal_worker(const struct cluster *cluster, size_t position, const char *name,
                            int signal_number);
-/* Sends a signal to all processes of a node. */
+/* Sends a signal to all processes of a node, without waiting for its effect. */
 void cluster_signal_all(const struct cluster *cluster, size_t position, int signal_number);
+/* Sends SIGSTOP to all processes of a node, and waits until they have stopped. */
+void cluster_suspend(const struct cluster *cluster, size_t position);
 
 /* Disconnects a node from all its peers, or reconnects it. Clients can still reach the node. */
 void cluster_cut(struct cluster *cluster, size_t position, bool cut);

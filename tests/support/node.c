@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -355,6 +356,45 @@ bool node_wait_gone(pid_t pid, int timeout_ms)
     gone = poll(&wait, 1, timeout_ms) == 1;
     (void)close(fd);
     return gone;
+}
+
+static bool has_running_thread(pid_t pid)
+{
+    char pattern[64];
+    glob_t threads;
+    bool is_running = false;
+
+    (void)snprintf(pattern, sizeof(pattern), "/proc/%d/task/*/stat", pid);
+    if (glob(pattern, 0, NULL, &threads) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < threads.gl_pathc && !is_running; i++) {
+        FILE *file = fopen(threads.gl_pathv[i], "re");
+        char state;
+
+        if (file != NULL) {
+            is_running = fscanf(file, "%*d (%*[^)]) %c", &state) == 1 && !strchr("TZX", state);
+            (void)fclose(file);
+        }
+    }
+    globfree(&threads);
+    return is_running;
+}
+
+bool node_signal(pid_t pid, int signal_number)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    if (kill(pid, signal_number) != 0) {
+        return false;
+    }
+    /* Only the parent of a process is notified when it stops, so poll. */
+    while (signal_number == SIGSTOP && has_running_thread(pid)) {
+        check_that(ms_clock_elapsed_ms(began, ms_clock_now()) < NODE_DEADLINE_MS,
+                   "pid %d did not stop", pid);
+        (void)poll(NULL, 0, 1);
+    }
+    return true;
 }
 
 void node_kill_all(struct node *node)

@@ -146,4 +146,11 @@ int node_command(const char *const argv[], char *out, size_t out_bytes);
  */
 bool node_wait_gone(pid_t pid, int timeout_ms);
 
+/*
+ * Sends a signal to a process, and returns false if the process does not exist. After SIGSTOP,
+ * waits until every thread has stopped or exited. Unlike this function, kill() returns while the
+ * threads are still running.
+ */
+bool node_signal(pid_t pid, int signal_number);
+
 #endif

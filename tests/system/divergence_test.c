@@ -363,8 +363,8 @@ Test(divergence, quarantine_survives_a_power_cut_and_rejects_clients)
      * Suspend the other two members, so that there is no leader from which the quarantined member
      * could be repaired.
      */
-    cluster_signal_all(&cluster, next_of(at), SIGSTOP);
-    cluster_signal_all(&cluster, next_of(next_of(at)), SIGSTOP);
+    cluster_suspend(&cluster, next_of(at));
+    cluster_suspend(&cluster, next_of(next_of(at)));
     cluster_spawn(&cluster, at);
     WAIT_FOR(request(at, "GET", "/readyz", NULL) == 503 &&
              strstr(response.body, "differs") != NULL);

@@ -145,7 +145,7 @@ static void suspend_leader(const char *const *arguments)
 
         start_reader(&reader, leader);
         since = ms_clock_now();
-        cluster_signal_all(&cluster, leader, SIGSTOP);
+        cluster_suspend(&cluster, leader);
         (void)wait_success_on_others(leader, since);
         wait_until(ms_clock_add_ms(since, SLEEP_MS));
         cluster_signal_all(&cluster, leader, SIGCONT);
