@@ -35,3 +35,11 @@ int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_byte
     *capacity = count;
     return MS_OK;
 }
+
+int ms_array_compare_u64(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left;
+    const uint64_t b = *(const uint64_t *)right;
+
+    return (a > b) - (a < b);
+}

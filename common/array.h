@@ -25,4 +25,7 @@
 /* Reallocates the array for MS_ARRAY_RESERVE(). Use that macro instead of calling this directly. */
 int ms_array_grow(void *items, size_t *capacity, size_t wanted, size_t item_bytes);
 
+/* Compares two uint64_t values in ascending order, for qsort() and bsearch(). */
+int ms_array_compare_u64(const void *left, const void *right);
+
 #endif

@@ -14,6 +14,7 @@
 #include "common/auth/state.h"
 #include "common/be.h"
 #include "storaged/apply/lease_table.h"
+#include "storaged/engine/discard.h"
 #include "storaged/etcd/schema.h"
 
 _Static_assert(MS_AUTH_NAME_BYTES_MAX <= BOLT_WRITER_KEY_BYTES_MAX, "names are used as keys");
@@ -175,21 +176,6 @@ static int on_change(void *ctx, const struct engine_change *change, struct ms_er
     add_bytes(message, ETCD_KV_VALUE, (struct ms_auth_bytes){kv->value, kv->value_bytes});
     add_number(message, ETCD_KV_LEASE, kv->lease);
     return put_message(exporter, key, ETCD_REVISION_BYTES, err);
-}
-
-/*
- * Ignores a key's list of revisions. etcd's database has no index by key, so it needs no such list.
- */
-static int on_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
-                  size_t count, struct ms_err *err)
-{
-    (void)ctx;
-    (void)key;
-    (void)key_bytes;
-    (void)revs;
-    (void)count;
-    (void)err;
-    return MS_OK;
 }
 
 /*
@@ -379,8 +365,9 @@ static int convert(struct exporter *exporter, struct snapshot_reader *reader, st
 {
     static const char *const empty_buckets[] = {ETCD_BUCKET_ALARM, ETCD_BUCKET_CLUSTER,
                                                 ETCD_BUCKET_MEMBERS, ETCD_BUCKET_MEMBERS_REMOVED};
+    /* etcd's database has no index by key, so it does not need the keys' lists of revisions. */
     const struct engine_sink sink = {
-        .record = on_record, .key = on_key, .change = on_change, .ctx = exporter};
+        .record = on_record, .key = engine_discard_key, .change = on_change, .ctx = exporter};
     int rc = snapshot_reader_header(reader, &exporter->info, err);
 
     if (rc == MS_OK) {

@@ -137,18 +137,10 @@ static int collect_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes me
     return MS_OK;
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-    const uint64_t left = *(const uint64_t *)a;
-    const uint64_t right = *(const uint64_t *)b;
-
-    return (left > right) - (left < right);
-}
-
 static bool has_lease(const struct etcd_keys *keys, uint64_t id)
 {
     return keys->lease_count > 0 &&
-           bsearch(&id, keys->leases, keys->lease_count, sizeof(id), compare_ids) != NULL;
+           bsearch(&id, keys->leases, keys->lease_count, sizeof(id), ms_array_compare_u64) != NULL;
 }
 
 static int export_lease(void *ctx, struct etcd_bytes name, struct etcd_bytes message,

@@ -24,6 +24,7 @@
 #include "storaged/apply/lease_table.h"
 #include "storaged/apply/revision_bump.h"
 #include "storaged/disk/dir.h"
+#include "storaged/engine/discard.h"
 #include "storaged/memory/engine.h"
 #include "storaged/snapshot/log_suffix.h"
 
@@ -71,30 +72,6 @@ static int add_replayed(struct replay *replay, uint64_t revision, struct ms_err 
     return MS_OK;
 }
 
-static int skip_record(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t *value,
-                       size_t value_bytes, struct ms_err *err)
-{
-    (void)ctx;
-    (void)name;
-    (void)name_bytes;
-    (void)value;
-    (void)value_bytes;
-    (void)err;
-    return MS_OK;
-}
-
-static int skip_key(void *ctx, const uint8_t *key, size_t key_bytes, const struct engine_rev *revs,
-                    size_t count, struct ms_err *err)
-{
-    (void)ctx;
-    (void)key;
-    (void)key_bytes;
-    (void)revs;
-    (void)count;
-    (void)err;
-    return MS_OK;
-}
-
 /* A create revision needs its own entry, because it may be compacted or come from an import. */
 static int collect_change(void *ctx, const struct engine_change *change, struct ms_err *err)
 {
@@ -103,18 +80,11 @@ static int collect_change(void *ctx, const struct engine_change *change, struct 
     return rc == MS_OK ? add_replayed(ctx, change->kv.create_revision, err) : rc;
 }
 
-static int compare_revisions(const void *left, const void *right)
-{
-    const uint64_t a = *(const uint64_t *)left;
-    const uint64_t b = *(const uint64_t *)right;
-
-    return (a > b) - (a < b);
-}
-
 /* Fills replay->replayed, in ascending order and without duplicates. */
 static int collect_replayed(struct replay *replay, struct ms_err *err)
 {
-    const struct engine_sink sink = {skip_record, skip_key, collect_change, replay};
+    const struct engine_sink sink = {engine_discard_record, engine_discard_key, collect_change,
+                                     replay};
     struct engine_snapshot *snapshot;
     size_t distinct = 1;
     int rc = engine_snapshot_begin(replay->engine, &snapshot, err);
@@ -127,7 +97,8 @@ static int collect_replayed(struct replay *replay, struct ms_err *err)
     if (rc != MS_OK || replay->replayed_count == 0) {
         return rc;
     }
-    qsort(replay->replayed, replay->replayed_count, sizeof(*replay->replayed), compare_revisions);
+    qsort(replay->replayed, replay->replayed_count, sizeof(*replay->replayed),
+          ms_array_compare_u64);
     for (size_t i = 1; i < replay->replayed_count; i++) {
         if (replay->replayed[i] != replay->replayed[distinct - 1]) {
             replay->replayed[distinct++] = replay->replayed[i];

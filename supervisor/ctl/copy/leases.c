@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/kv/import.h"
 #include "common/queue.h"
@@ -167,20 +168,12 @@ int copy_leases_adopt(struct copy_leases *leases, struct ms_err *err)
     return rc;
 }
 
-static int by_number(const void *left, const void *right)
-{
-    const uint64_t one = *(const uint64_t *)left;
-    const uint64_t other = *(const uint64_t *)right;
-
-    return (one > other) - (one < other);
-}
-
 /* Sorts the ids, removes duplicates and the id 0, and returns the number of ids that remain. */
 static size_t make_distinct(uint64_t *ids, size_t count)
 {
     size_t kept = 0;
 
-    qsort(ids, count, sizeof(*ids), by_number);
+    qsort(ids, count, sizeof(*ids), ms_array_compare_u64);
     for (size_t i = 0; i < count; i++) {
         if (ids[i] != (kept > 0 ? ids[kept - 1] : 0)) {
             ids[kept++] = ids[i];
