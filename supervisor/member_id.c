@@ -29,7 +29,7 @@ static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *e
 }
 
 /*
- * Fails if a subdirectory of node_dir holds a node's data or an unfinished restore. Otherwise the
+ * Fails if a subdirectory of node_dir holds a node's data. Otherwise the
  * node would start with an empty store in node_dir, and that data would appear to be lost.
  */
 static int check_unused(const char *node_dir, struct ms_err *err)
@@ -44,13 +44,8 @@ static int check_unused(const char *node_dir, struct ms_err *err)
         char identity[NAME_MAX + sizeof("/" MS_IDENTITY_FILE_NAME)];
 
         (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, dir.name);
-        if (strcmp(dir.name, DATADIR_RESTORE_NAME) == 0) {
-            rc = ms_err_set(err, MS_EINVAL, 0,
-                            "data dir %s holds an unfinished restore; empty the directory and "
-                            "restore again",
-                            node_dir);
-        } else if (dir.name[strspn(dir.name, "0123456789")] == '\0' &&
-                   faccessat(dir.fd, identity, F_OK, 0) == 0) {
+        if (dir.name[strspn(dir.name, "0123456789")] == '\0' &&
+            faccessat(dir.fd, identity, F_OK, 0) == 0) {
             rc = ms_err_set(err, MS_EINVAL, 0,
                             "data dir %s holds a node's data in its subdirectory %s; use %s/%s as "
                             "the data directory, or choose an empty directory",

@@ -45,7 +45,11 @@ struct replay {
      * engine's sink. While the resulting state is being exported, it is the caller's sink.
      */
     struct engine_sink next;
-    uint64_t created_ms; /* Creation time of the backup. */
+    /*
+     * The time from which the new revisions are derived. It is the backup's creation time, unless
+     * replay_finish() replaces it with the current time.
+     */
+    uint64_t base_ms;
     /* Revisions up to this one keep their numbers. UINT64_MAX turns the renumbering off. */
     uint64_t last_stable_revision;
     /* The later revisions that occur in the result. replay_finish() sorts them. */
@@ -230,7 +234,7 @@ static int apply_record(void *ctx, const uint8_t *name, size_t name_bytes, const
     if (rc != MS_OK) {
         return rc;
     }
-    replay->created_ms = decoded.created_ms;
+    replay->base_ms = decoded.created_ms;
     return apply_one(replay, &decoded.entry, err);
 }
 
@@ -300,8 +304,11 @@ int replay_finish(struct replay *replay, struct replay_numbering numbering,
         replay->last_stable_revision = UINT64_MAX;
         return MS_OK;
     }
+    if (numbering.uses_current_time) {
+        replay->base_ms = MAX(replay->base_ms, ms_clock_wall_ms());
+    }
     replay->base_revision =
-        revision_bump_next_revision(revision_bump_first_term(replay->created_ms, 0),
+        revision_bump_next_revision(revision_bump_first_term(replay->base_ms, 0),
                                     MAX(out->meta.revision, numbering.min_revision));
     out->meta.revision = renumbered(replay, out->meta.revision);
     out->meta.compact_revision = out->meta.revision;
@@ -322,7 +329,7 @@ void replay_wait_for_clock(const struct replay *replay)
     const uint64_t span_ms = replay->replayed_count / REVISION_BUMP_PER_TERM + 1;
     const uint64_t now_ms = ms_clock_wall_ms();
     /* If the backup is dated in the future, a clock is wrong. The caller warns about that. */
-    const uint64_t passed_ms = now_ms - MIN(now_ms, replay->created_ms);
+    const uint64_t passed_ms = now_ms - MIN(now_ms, replay->base_ms);
     const uint64_t wait_ms = span_ms - MIN(span_ms, passed_ms);
     struct timespec left = {.tv_sec = (time_t)(wait_ms / 1000),
                             .tv_nsec = (long)(wait_ms % 1000 * MS_CLOCK_NS_PER_MS)};

@@ -10,7 +10,7 @@
  * the replayed revisions, in order, into an unused range (storaged/apply/revision_bump.h).
  *
  * Call the functions in the order in which they are declared. The result depends only on the
- * backup and on struct replay_numbering.
+ * backup and on struct replay_numbering, unless that struct asks for the current time.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_REPLAY_H
 #define METASTORE_STORAGED_OFFLINE_REPLAY_H
@@ -48,6 +48,12 @@ int replay_begin_suffix(struct replay *replay, const struct engine_snapshot_info
 struct replay_numbering {
     bool keep_revisions;   /* True to keep the old cluster's numbers and its history. */
     uint64_t min_revision; /* Otherwise, the new numbers are higher than this one. May be 0. */
+    /*
+     * True to derive the new numbers from the current time instead of the backup's creation time.
+     * They then also exceed the revisions that the old cluster assigned after the backup. Members
+     * that are restored separately cannot use this, because they would get different numbers.
+     */
+    bool uses_current_time;
 };
 
 /* Ends the replay and sets *out to the snapshot header of the resulting state. */

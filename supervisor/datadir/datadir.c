@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -394,13 +395,60 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     return rc;
 }
 
+bool datadir_restore_path(const char *node_dir, char dst[static MS_CONFIG_PATH_BYTES])
+{
+    const char *slash = strrchr(node_dir, '/');
+    const int len = snprintf(dst, MS_CONFIG_PATH_BYTES, "%.*s/.%s" DATADIR_RESTORE_NAME,
+                             (int)(slash - node_dir), node_dir, slash + 1);
+
+    return len >= 0 && len < MS_CONFIG_PATH_BYTES;
+}
+
+static bool has_entry(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+    return lstat(path, &st) == 0;
+}
+
+/*
+ * Fails if the data directory is new and a restore into it is running or was interrupted. Otherwise
+ * the node would start with an empty store, and the data would appear to be lost.
+ */
+static int check_no_unfinished_restore(const char *node_dir, struct ms_err *err)
+{
+    char work_dir[MS_CONFIG_PATH_BYTES];
+
+    if (has_entry(node_dir, IDENTITY_NAME)) {
+        return MS_OK;
+    }
+    if (has_entry(node_dir, DATADIR_RESTORE_NAME)) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "data dir %s holds an unfinished restore; empty the directory and "
+                          "restore again",
+                          node_dir);
+    }
+    if (datadir_restore_path(node_dir, work_dir) && has_entry(work_dir, ".")) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "a restore into data dir %s has not finished; run the restore again, or "
+                          "remove %s to start without the restored data",
+                          node_dir, work_dir);
+    }
+    return MS_OK;
+}
+
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1, .id = config->id};
     struct identity found;
     int rc;
 
-    rc = directories_create(config->node_dir, err);
+    rc = check_no_unfinished_restore(config->node_dir, err);
+    if (rc == MS_OK) {
+        rc = directories_create(config->node_dir, err);
+    }
     if (rc != MS_OK) {
         goto out;
     }

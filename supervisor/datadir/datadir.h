@@ -54,12 +54,20 @@ struct datadir {
 };
 
 /*
+ * Writes the path of the directory in which `metastorectl restore` builds the data directory
+ * DIR/N before renaming it. That path is DIR/.N.restore. node_dir must be absolute. Returns false
+ * if the path is too long.
+ */
+bool datadir_restore_path(const char *node_dir, char dst[static MS_CONFIG_PATH_BYTES]);
+
+/*
  * Creates config->node_dir and its parents (mode 0700) if needed, and locks the directory. Then
  * verifies the identity file, or durably creates it if it is missing. If workers of a dead
  * supervisor still hold the lock, waits briefly for them to exit. Error messages include the path.
  *
  *   MS_EBUSY     Another process holds the lock. The message gives its pid.
- *   MS_EINVAL    The member id, storage engine or log type differs from the configuration.
+ *   MS_EINVAL    The member id, storage engine or log type differs from the configuration, or a
+ *                restore into the directory has not finished.
  *   MS_EVERSION  The directory requires a later cluster version. Nothing was written.
  *   MS_ECORRUPT  The identity file cannot be parsed.
  *   MS_EIO       Any other failure, such as a read-only file system or missing permissions.

@@ -1,8 +1,10 @@
 """Revisions across recoveries, imports, promotions and restores."""
 import os
+import pathlib
+import tempfile
 
-from fixture import until
-from mirror_fixture import MirrorCase, revision_by_clock
+from fixture import free_ports, suspend, until
+from mirror_fixture import REVISIONS_PER_S, MirrorCase, revision_by_clock
 
 
 class Revisions(MirrorCase):
@@ -68,3 +70,47 @@ class Revisions(MirrorCase):
         self.assertEqual(self.json("get", "/k")[0]["mod_revision"], second)
         self.assertEqual(self.raw("get", "/k", f"--revision={first}"), "first")
         self.assertEqual(self.put("/k"), second + 1)
+
+    def restore_members(self, source, directory, count):
+        """Restores all members of a new cluster. Returns their options and the revisions of their data."""
+        peers = "--cluster=" + ",".join(f"http://127.0.0.1:{port}" for port in free_ports(count))
+        options = [[f"--id={number}", f"--data-dir={self.dir}/{directory}", peers] for number in range(1, count + 1)]
+        return options, [self.json("restore", source, *each)[0]["revision"] for each in options]
+
+    def back_up_an_uncommitted_write(self, path):
+        """Takes a local backup of a restored cluster that cannot commit. Returns the cluster's revision."""
+        self.node, = self.start_cluster(1)
+        self.wait_until_users_are_supported()
+        self.ctl("backup", "first")
+        self.kill(self.node)
+        options, _ = self.restore_members("first", "pair", 2)
+        nodes = self.start_cluster(2, "--liveness-deadline=10m", "--election-timeout=1000", each=options)
+        revision = self.put("/committed")
+        sockets = [f"{self.dir}/pair/{number}/admin.sock" for number in (1, 2)]
+        leader = self.json("-S", sockets[0], "status")[0]["node"]["leader"] - 1
+        self.node = nodes[leader]
+        workers = self.json("-S", sockets[1 - leader], "status")[0]["workers"]
+        suspend(next(worker["pid"] for worker in workers if worker["name"] == "storaged"))
+        self.connect().request("PUT", "/uncommitted", "v")
+
+        def backup_has_the_write():
+            pathlib.Path(path).unlink(missing_ok=True)
+            self.ctl("-S", sockets[leader], "backup", path, "--local")
+            restored, = self.json("restore", path, "--keep-revision", "--data-dir", tempfile.mkdtemp(dir=self.dir))
+            return restored["revision"] > revision
+        until(backup_has_the_write)
+        return revision
+
+    def test_writes_from_a_local_backup_get_revisions_above_those_of_the_old_cluster(self):
+        at_backup = self.back_up_an_uncommitted_write(f"{self.dir}/local")
+        reachable = revision_by_clock()
+        until(lambda: revision_by_clock() - reachable > reachable - at_backup)
+
+        reachable = revision_by_clock()
+        _, (recovered,) = self.restore_members("local", "one", 1)
+        self.assertGreater(recovered, reachable - REVISIONS_PER_S // 1000)
+        self.assertEqual(self.stderr, "")
+
+        _, revisions = self.restore_members("local", "two", 2)
+        self.assertEqual(revisions[0], revisions[1])
+        self.assertIn(f"revisions up to {revisions[0]}, which the old cluster may also have used", self.stderr)

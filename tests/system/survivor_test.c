@@ -336,5 +336,9 @@ Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
         kill_restore_at(&stages[i]);
         cr_assert_not(files_exist(node.node_dir));
     }
+    /* A node that started now would serve an empty store. */
+    cr_assert_neq(node_run(&node, &(struct node_launch){0}), 0);
+    cr_assert(node_log_has(&node, "has not finished; run the restore again"));
+    cr_assert_not(files_exist(node.node_dir));
     expect_whole_restore();
 }

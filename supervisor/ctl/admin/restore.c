@@ -25,6 +25,7 @@
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "common/identity_file.h"
+#include "common/kv/revision_clock.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/file_owner.h"
@@ -136,18 +137,17 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     const char *node_dir = restore->config.node_dir;
     const char *slash = strrchr(node_dir, '/'); /* node_dir is absolute, so it contains a slash. */
     int parent_bytes = (int)(slash - node_dir);
-    int len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/.%s.restore",
-                       parent_bytes, node_dir, slash + 1);
     struct stat st;
 
+    /* The alternative path inside the node's directory has the same length. */
+    if (!datadir_restore_path(node_dir, restore->work_dir)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
+    }
     restore->is_inside = restore_config_is_flat(restore->arguments) && stat(node_dir, &st) == 0;
     if (restore->is_inside) {
         parent_bytes = (int)strlen(node_dir);
-        len = snprintf(restore->work_dir, sizeof(restore->work_dir), "%s/" DATADIR_RESTORE_NAME,
-                       node_dir);
-    }
-    if (len < 0 || (size_t)len >= sizeof(restore->work_dir)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
+        (void)snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/" DATADIR_RESTORE_NAME,
+                       parent_bytes, node_dir);
     }
     (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
                    parent_bytes > 0 ? parent_bytes : 1, node_dir);
@@ -412,6 +412,43 @@ static int print_recovered_entries(const struct restore *restore)
                   info->index + 1, info->last_index, restore->source.name);
 }
 
+/*
+ * Returns true if the old cluster can have reached the revisions that the restore gave to writes
+ * from the log. For several members, those revisions are derived from the time of the backup. The
+ * old cluster's revision can have advanced since then, but not faster than the revision clock.
+ */
+static bool may_have_reached_recovered_revisions(const struct restore *restore)
+{
+    const uint64_t at_backup = restore->source.info.revision;
+    const uint64_t recovered = restore->event.revision;
+    const uint64_t now = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
+
+    return restore->request.conf.member_count > 1 && recovered > at_backup && now > recovered &&
+           now - recovered >= recovered - at_backup;
+}
+
+static void warn_about_reused_revisions(const struct restore *restore)
+{
+    if (restore->request.min_revision != 0 || restore->request.keep_revision != 0) {
+        return;
+    }
+    if (restore->event.is_ahead_of_clock != 0) {
+        (void)fprintf(stderr,
+                      "warning: the revision or term of %s is ahead of this machine's clock, so "
+                      "revisions from an earlier restore may be reused; if this data was restored "
+                      "before, restore it again with --min-revision set to the highest revision "
+                      "that clients may have seen\n",
+                      restore->source.name);
+    } else if (may_have_reached_recovered_revisions(restore)) {
+        (void)fprintf(stderr,
+                      "warning: the writes that were recovered from the log have revisions up to "
+                      "%" PRIu64 ", which the old cluster may also have used if it kept running "
+                      "after the backup; in that case, restore the backup as a single member, and "
+                      "add the other members afterwards\n",
+                      restore->event.revision);
+    }
+}
+
 static int report(const struct restore *restore, struct ms_err *err)
 {
     const struct ms_offline_response *event = &restore->event;
@@ -419,15 +456,7 @@ static int report(const struct restore *restore, struct ms_err *err)
     json_t *info;
     int done;
 
-    if (event->is_ahead_of_clock != 0 && restore->request.min_revision == 0 &&
-        restore->request.keep_revision == 0) {
-        (void)fprintf(stderr,
-                      "warning: the revision or term of %s is ahead of this machine's clock, so "
-                      "revisions from an earlier restore may be reused; if this data was restored "
-                      "before, restore it again with --min-revision set to the highest revision "
-                      "that clients may have seen\n",
-                      restore->source.name);
-    }
+    warn_about_reused_revisions(restore);
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
     if (arguments_has(restore->arguments, OPTION_JSON)) {
         info = json_pack(

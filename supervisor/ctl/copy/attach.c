@@ -20,8 +20,10 @@
 static int reject_diverged(uint64_t revision, struct ms_err *err)
 {
     return ms_err_set(err, MS_EBUSY, 0,
-                      "the source has lost changes that the standby has copied up to revision "
-                      "%" PRIu64 "; it was probably restored or created again. Promote the "
+                      "the standby's copy of revision %" PRIu64
+                      " differs from the source. Either the "
+                      "source has lost changes because it was restored or created again, or the "
+                      "standby was recovered from a member's log. Promote the "
                       "standby to keep its data. To overwrite it instead, " DEMOTE_ADVICE,
                       revision);
 }
