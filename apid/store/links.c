@@ -296,7 +296,7 @@ void store_on_peer_down(struct store *store, const struct ms_control_peer_down *
         remote_on_store_lost(store);
         backups_on_store_lost(store);
         if (store->options.storage == MS_STORAGE_MEMORY &&
-            (down->end == MS_END_CRASHED || !view_is_in_heap_index(&store->view))) {
+            (down->end == MS_END_CRASHED || !view_file_is_current(&store->view))) {
             /*
              * Either storaged crashed and might have corrupted the memory engine's file, or the
              * file was removed. The restarted storaged will rebuild the file, so stop reading it.

@@ -51,7 +51,7 @@ bool view_is_open(const struct view *view)
     return view->db != NULL;
 }
 
-bool view_is_in_heap_index(const struct view *view)
+bool view_file_is_current(const struct view *view)
 {
     return view_is_open(view) && ms_memdb_is_in_place(view->db);
 }

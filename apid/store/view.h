@@ -73,7 +73,7 @@ bool view_is_open(const struct view *view);
  * Returns true if the view's open file is still the memory engine's current file, that is, it has
  * not been removed or replaced. A restarted storaged will then reuse the file.
  */
-bool view_is_in_heap_index(const struct view *view);
+bool view_file_is_current(const struct view *view);
 
 /*
  * Reads the store metadata. Returns MS_EUNAVAILABLE if the view is closed, MS_EBUSY if LMDB's
