@@ -308,8 +308,9 @@ class Exposure(ApiCase):
         until(lambda: self.metric("metastore_api_cleartext_passwords") == cleartext and
               self.metric("metastore_api_unprotected") == unprotected)
         self.assertEqual(self.status()["node"]["auth_enabled"], not unprotected)
-        self.log.seek(0)
-        return re.findall(r"beyond loopback without (\w+)", self.log.read())
+        # The node shares the file offset of self.log, so the log is read without using that offset.
+        log = os.pread(self.log.fileno(), 1 << 20, 0).decode()
+        return re.findall(r"beyond loopback without (\w+)", log)
 
     def test_the_warnings_follow_authentication(self):
         self.peer_port, = free_ports(1)
