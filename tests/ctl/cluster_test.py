@@ -102,6 +102,7 @@ class Cluster(ApiCase):
 
     def test_change_with_an_unknown_outcome_is_not_repeated(self):
         self.node, = self.start_cluster(1)
+        self.ctl("list")  # Until the node has a leader, the client may skip the proxy.
         add = ("member", "add", "2", "http://127.0.0.1:7", "--learner")
         with proxy(self.node, False, None, CHANGE) as url:
             self.ctl("-e", f"{url},{self.node.url}", *add, status=FAILED)

@@ -6,6 +6,7 @@ from proxy import grpc_error, proxy
 class Endpoints(Case):
     def test_write_is_retried_only_after_a_definite_rejection(self):
         node, = self.start_cluster(1)
+        self.ctl("list")  # Until the node has a leader, the client may skip the proxy.
         for version, (forward, response, status) in enumerate([
             (True, None, UNKNOWN),
             (True, grpc_error(14, "etcdserver: request timed out"), UNKNOWN),
