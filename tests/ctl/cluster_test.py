@@ -70,7 +70,8 @@ class Cluster(ApiCase):
         self.assertEqual(self.member_ids(ROOT), [1, 2, 3])
 
     def test_commands_behave_as_on_the_admin_socket(self):
-        self.node = self.start_cluster(2)[0]
+        timeout = "--election-timeout=2000"  # A leadership transfer fails if it takes longer.
+        self.node = self.start_cluster(2, timeout)[0]
         self.wait_for(self.node, "healthy")
         remote = ("-e", f"{DEAD_URL},{self.node.url}")
         for line in ("member", "member remove x", "member remove 7", "member promote 7", "leader transfer 7",
@@ -93,7 +94,7 @@ class Cluster(ApiCase):
         peers = [f"node{m['id']}={m['peer_url']}" for m in self.view(self.node)["members"]]
         learner = self.start_server(NODE, "--name=node9", "--node-dir=nine", "--join", f"--port={port}",
                                     f"--memory-dir={self.dir}", "--initial-cluster=" + ",".join(peers),
-                                    "--heartbeat-interval=20", "--election-timeout=200")
+                                    "--heartbeat-interval=20", timeout)
         learner.url = f"127.0.0.1:{port}"
         self.assertEqual(self.wait_for(learner, "healthy")["members"][2]["role"], "learner")
         self.assertEqual(self.ctl("-e", learner.url, "member", "promote", "9"), "promoted\n")

@@ -114,7 +114,6 @@ class Elections(EventsCase):
         self.start()
         self.node = self.nodes[0]
         self.enable()
-        old, leader, followers = self.leader()
         merged = self.json("events", "--user=root:root-secret")[0]
         self.assertEqual(({event["node"] for event in merged["events"]}, merged["unreachable"]), ({1, 2, 3}, []))
         times = [event["time_ms"] for event in merged["events"]]
@@ -123,6 +122,7 @@ class Elections(EventsCase):
         self.assertEqual((newest["events"], newest["more"]),
                          ([event for event in merged["events"] if event["kind"] == "node"][1:], True))
 
+        old, leader, followers = self.leader()
         self.kill(followers[0])
         self.kill(followers[1])
         self.expect([leader], "no_quorum", old)
@@ -138,7 +138,7 @@ class Elections(EventsCase):
         self.ctl("events", f"--endpoints={DEAD_URL},{followers[0].url}", status=UNAVAILABLE)
 
     def test_membership_changes_are_recorded_once(self):
-        self.start()
+        self.start("--election-timeout=1000")
         old, leader, followers = self.leader()
         port, = free_ports(1)
         self.ctl("-S", leader.socket, "member", "add", "4", "http://127.0.0.1:1", "--learner")
