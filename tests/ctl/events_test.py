@@ -27,6 +27,13 @@ class EventsCase(ApiCase):
             self.fail(f"no event with {wanted} in {self.ctl('-S', node.socket, 'events')}")
         return self.find(node, **wanted)[-1]
 
+    def wait_until_saved(self, node, *args):
+        """Returns the node's events once a background thread has written them to its directory."""
+        events, directory = self.events(node, *args), os.path.dirname(node.socket)
+        until(lambda: os.path.exists(f"{directory}/events") and
+              self.json("events", directory, *args)[0]["events"][:len(events)] == events)
+        return events
+
     def worker(self, node, name):
         def running():
             return [worker["pid"] for worker in self.json("-S", node.socket, "status")[0]["workers"]
@@ -145,6 +152,7 @@ class Elections(EventsCase):
         self.ctl("-S", leader.socket, "member", "update", "4", f"http://127.0.0.1:{port}")
         self.ctl("-S", leader.socket, "member", "remove", "4")
         self.wait_for(followers[0], cause="removed")
+        self.wait_until_saved(followers[0], "--kind=membership")
         self.kill(followers[0])
         follower = self.restart(followers[0])
         self.ctl("put", "/a", "2", f"--endpoints={follower.url}")
@@ -181,13 +189,14 @@ class OneNode(EventsCase):
         for action in "ACTIVATE", "DEACTIVATE":
             self.call("maintenance/alarm", action=action, memberID=1, alarm="NOSPACE")
         self.wait_for(self.node, cause="nospace_cleared")
-        before = self.events(self.node)
-        until(lambda: self.json("events", self.node_dir)[0]["events"][:len(before)] == before)
+        # The events of a slow disk are left out, because later ones are merged into them.
+        kinds = "--kind=node,election,cluster_version,alarm"
+        before = self.wait_until_saved(self.node, kinds)
         self.kill(self.node)
         self.node = self.restart(self.node)
         self.kill_worker(self.node, "storaged", signal.SIGSEGV)
         self.ctl("put", "/a", "1")
-        self.assertEqual(self.events(self.node)[:len(before)], before)
+        self.assertEqual(self.events(self.node, kinds)[:len(before)], before)
         self.assertEqual([event["cause"] for event in self.events(self.node, "--kind=alarm,cluster_version,node")],
                          ["started", "raised", "nospace_raised", "nospace_cleared", "started_after_crash"])
 
@@ -199,7 +208,7 @@ class OneNode(EventsCase):
         with open(f"{self.node_dir}/events", "r+b") as file:
             file.write(b"torn")
         self.node = self.restart(self.node)
-        self.assertEqual(self.events(self.node)[:len(before) - 1], before[1:])
+        self.assertEqual(self.events(self.node, kinds)[:len(before) - 1], before[1:])
         self.assertIn("the previous stop was clean", self.events(self.node, "--kind=node")[-1]["message"])
 
         self.node.stop()
@@ -232,7 +241,7 @@ class SlowRequests(EventsCase):
         nodes = self.start_cluster(size, f"--config={self.config}", "--liveness-deadline=10m", "--log-format=json",
                                    *options, each=[[f"--log-file={self.dir}/{number}.log"] for number in range(size)])
         self.node = nodes[0]
-        self.ctl("put", "/ready", "1", f"--endpoints={self.node.url}")
+        self.ctl("list", f"--endpoints={self.node.url}")  # Unlike a write, a read is retried after a timeout.
         return nodes
 
     def set_threshold(self, milliseconds):
@@ -264,6 +273,7 @@ class SlowRequests(EventsCase):
 
     def test_writes_through_every_api(self):
         self.start(1)
+        self.ctl("put", "/ready", "1")
         watch = self.begin("GET", "/watched?watch")
         with self.suspended(self.node, "storaged"):
             rest = self.begin("PUT", "/%00%0A" + "k" * 200, "secret-value")
