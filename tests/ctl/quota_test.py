@@ -6,6 +6,7 @@ import unittest
 from fixture import ApiCase, b64, until
 
 QUOTA = 65536
+EMPTY_BYTES, LEASE_BYTES = 4096, 64  # See storaged/node_quota.c.
 VALUE = b64("x" * 8000)
 EXCEEDED = "etcdserver: mvcc: database space exceeded"
 UNLIMITED = 2**63 - 1
@@ -36,7 +37,7 @@ class Quota(ApiCase):
     def fill_and_recover(self, *options):
         self.start("--api-workers=2", *options)
         lease = self.call("lease/grant", TTL=3600)["ID"]
-        empty = self.size()
+        empty = EMPTY_BYTES + LEASE_BYTES
         for _ in range(7):
             self.call("kv/put", key=b64("/k"), value=VALUE)
         until(lambda: self.size() == empty + 7 * (2 + 8000 + 56))
@@ -113,5 +114,6 @@ class EtcdSettings(ApiCase):
         self.wait_until_users_are_supported()
         self.call("auth/user/add", name="long", password="x" * 72)
         self.assertIn("72 bytes", self.call("auth/user/add", status=400, name="longer", password="x" * 73)["message"])
+        self.kill(self.node)  # grep fails if the node renames a temporary file during the search.
         hashes = self.execute("grep", "-rahoE", "-D", "skip", r"[$](2a[$]..|argon2id)[$]", os.path.dirname(self.node.socket))
         self.assertEqual(set(hashes.split()), {"$2a$05$"})
