@@ -6,6 +6,12 @@ from fixture import COMPACTED, CTL, FAILED, NODE, NOT_FOUND, NodeCase, free_port
 
 
 class Migration(NodeCase):
+    def start_cluster(self, size, *options):
+        """Also waits for the cluster version that imports and users require."""
+        nodes = super().start_cluster(size, *options)
+        until(lambda: all(self.json("-S", node.socket, "status")[0]["node"]["cluster_version"] > 1 for node in nodes))
+        return nodes
+
     def follow(self, *args):
         """Starts an import, and waits until it has caught up."""
         migration = self.spawn(CTL, "import", "--from", *args)
@@ -124,11 +130,9 @@ class Migration(NodeCase):
             self.assertIn("authentication failed", self.stderr)
 
     def test_import_reports_the_users_that_it_keeps(self):
-        until(lambda: self.json("-S", self.node.socket, "status")[0]["node"]["cluster_version"] > 1)
         run = ("import", "--from", self.node.url, "--once", "--user=admin:pw")
         source = ("-e", self.node.url)
-        target, = self.start_cluster(1)
-        until(lambda: self.json("-S", target.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.start_cluster(1)
         self.change((), "user add root:old", "user add admin:pw", "user grant-role admin root", "user add gone:pw",
                     "user grant-role gone root", "auth enable")
         self.ctl(*run)
