@@ -59,7 +59,9 @@ class Members(Case):
 
     def header(self, name):
         self.on(name, "put", "probe", "x")
-        return {field: int(value) for field, value in self.call(name, "kv/range", key="AA==")["header"].items()}
+        # The member has applied the put. A serializable read succeeds even if it has lost its leader since then.
+        response = self.call(name, "kv/range", key="AA==", serializable=True)
+        return {field: int(value) for field, value in response["header"].items()}
 
     def add(self, name, via, **request):
         self.header(via)
@@ -106,10 +108,11 @@ class Members(Case):
     def test_a_joining_member_finds_its_id(self):
         with open(os.open(f"{self.dir}/key", os.O_CREAT | os.O_WRONLY, 0o600), "wb") as key:
             key.write(os.urandom(32))
-        tls = "--cluster-key-file=key"
-        join = (self.listing("ab"), "--join", tls)
+        # Membership changes fail without a leader, and a cluster of two loses its leader if either member stalls.
+        options = ("--cluster-key-file=key", "--election-timeout=1000")
+        join = (self.listing("ab"), "--join", *options)
         self.join_fails("no other member in --initial-cluster responded", "b", *join)
-        self.start("a", self.listing("a"), tls, "--max-learners=2")
+        self.start("a", self.listing("a"), *options, "--max-learners=2")
         self.header("a")
         self.join_fails("no member of the cluster has the peer URL", "b", *join)
         self.ctl("-S", "a", "member", "add", "90", self.peer["c"], "--learner")
@@ -122,7 +125,7 @@ class Members(Case):
         self.ctl("-S", "a", "member", "remove", "90")
         self.wait_for_names("a", "ab")
         self.kill(node)
-        node = self.start("b", self.listing("b"), tls)
+        node = self.start("b", self.listing("b"), *options)
         until(lambda: "members" in self.call("a", "cluster/member/promote", ID=91))
         for unknown in (0, 92, 2**64 - 1):
             for path in ("cluster/member/promote", "cluster/member/remove"):

@@ -13,16 +13,17 @@ class Replicas(ApiCase):
         self.voter, = self.start_cluster(1)
         self.peers = [member["peer_url"] for member in self.json("-S", self.voter.socket, "status")[0]["members"]]
         self.ctl("put", "/old", "before")
-        self.node = self.add_replica()
 
-    def add_replica(self):
+    def add_replica(self, election_timeout_ms=2000):
+        """The default timeout is long, because a replica rejects requests once it considers the leader lost."""
         port, peer_port = free_ports(2)
         self.peers.append(f"http://127.0.0.1:{peer_port}")
         number = len(self.peers)
         self.ctl("-S", self.voter.socket, "member", "add", str(number), self.peers[-1], "--learner")
         replica = self.start_server(NODE, f"--id={number}", "--join", f"--port={port}", f"--node-dir={number}",
                                     "--cluster=" + ",".join(self.peers), f"--memory-dir={self.dir}",
-                                    "--memory-limit=512M", "--heartbeat-interval=20", "--election-timeout=200",
+                                    "--memory-limit=512M", "--heartbeat-interval=20",
+                                    f"--election-timeout={election_timeout_ms}",
                                     f"--liveness-deadline={LIVENESS_DEADLINE}")
         replica.url, replica.socket = f"127.0.0.1:{port}", f"{number}/admin.sock"
         until(lambda: self.probe(replica, "/readyz") == "ok")
@@ -32,7 +33,7 @@ class Replicas(ApiCase):
         return self.execute("curl", "-sS", "--noproxy", "*", node.url + path).strip()
 
     def test_rest_and_json(self):
-        other = self.add_replica()
+        self.node, other = self.add_replica(), self.add_replica()
         events = self.open("GET", "/key?watch=true")
         watch = self.open("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("/key")}}))
         self.assertTrue(json.loads(watch.readline())["result"]["created"])
@@ -64,6 +65,7 @@ class Replicas(ApiCase):
 
     @needs_etcd
     def test_grpc(self):
+        self.node = self.add_replica()
         etcdctl = ("etcdctl", "--endpoints", self.node.url)
         watch = self.spawn(*etcdctl, "watch", "/key", "--rev=1")
         lease = re.search(r"lease (\w+)", self.execute(*etcdctl, "lease", "grant", "60"))[1]
@@ -75,6 +77,10 @@ class Replicas(ApiCase):
         self.assertEqual(self.execute(*etcdctl, "lock", "name", "echo", "held"), "held\n")
 
     def test_without_the_voters(self):
+        self.node = self.add_replica(election_timeout_ms=200)
+        # apid notices that the replica has caught up only while there is a leader. A v3 call makes it check.
+        until(lambda: "members" in self.execute("curl", "-sS", "--noproxy", "*", "-d", "{}",
+                                                f"{self.node.url}/v3/cluster/member/list"))
         events = self.open("GET", "/key?watch=true")
         self.kill(self.voter)
         self.assertIn(b"event: error", events.read())
