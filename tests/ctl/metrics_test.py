@@ -104,7 +104,7 @@ class Metrics(ApiCase):
 
     def test_each_peer_has_its_own_series(self):
         self.node, other = self.start_cluster(2, "--election-timeout=500")
-        self.ctl("put", "/k", "x" * 100000)
+        self.ctl("-e", self.node.url, "put", "/k", "x" * 100000)
         until(lambda: self.sum("etcd_network_peer_round_trip_time_seconds_count", To="2") > 0)
         self.assertEqual(self.bounds("etcd_network_peer_round_trip_time_seconds"), [0.0001 * 2**i for i in range(16)])
         until(lambda: self.sum("etcd_network_peer_sent_bytes_total", To="2") > 100000)
