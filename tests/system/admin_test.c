@@ -3,6 +3,7 @@
  */
 #include <signal.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -40,6 +41,17 @@ static int ctl_line(const char *line)
     return node_command(argv, out, sizeof(out));
 }
 
+/* Ends an admin connection, and waits until the node no longer counts it as a client. */
+static void hang_up(int fd)
+{
+    bool closed;
+
+    (void)shutdown(fd, SHUT_WR);
+    (void)http_raw_read(fd, out, sizeof(out), NODE_DEADLINE_MS, &closed);
+    cr_assert(closed, "the node did not close the connection");
+    (void)close(fd);
+}
+
 Test(admin, status_has_the_shape_that_scripts_rely_on)
 {
     static const char *const numbers[] = {"id",          "leader",         "term",
@@ -50,6 +62,10 @@ Test(admin, status_has_the_shape_that_scripts_rely_on)
 
     node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
+    /* storaged publishes the revision after the write's result, so the status can lag behind. */
+    while (admin_status_number(&node, "revision") < 2) {
+        (void)usleep(1000);
+    }
     status = admin_status(&node);
     part = json_object_get(status, "node");
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
@@ -129,7 +145,12 @@ Test(admin, garbage_does_no_harm)
             bytes[j] = (uint8_t)test_random(&state);
         }
         (void)http_raw_send(fd, bytes, len_bytes);
-        (void)close(fd);
+        /* Let the node catch up regularly, so that it stays below its limit of admin clients. */
+        if (i % 10 == 9) {
+            hang_up(fd);
+        } else {
+            (void)close(fd);
+        }
     }
     cr_assert_eq(ctl("status", NULL, NULL), 0, "%s", out);
     node_finish(&node);
@@ -173,7 +194,7 @@ Test(admin, excess_clients_are_rejected_immediately)
         cr_assert_str_eq(out, "error: too many admin clients\n");
     }
     for (int i = 0; i < MANY; i++) {
-        (void)close(fds[i]);
+        hang_up(fds[i]);
     }
     cr_assert_eq(ctl("status", NULL, NULL), 0, "%s", out);
     node_finish(&node);
