@@ -99,6 +99,11 @@ Test(data_dirs, second_process_with_a_copied_data_dir_is_rejected)
                duplicate->node.node_dir);
     spawn(copied, peer_urls(1, 2, 3, 0), false);
     node_wait_ready(&peers[copied].node);
+    /*
+     * The leader keeps the process that connects first, and a ready node might not have connected
+     * yet. A linearizable read shows that it has.
+     */
+    expect_value(copied, "/k", "v", false);
 
     spawn(4, peer_urls(copied == 1 ? 4 : 1, copied == 2 ? 4 : 2, copied == 3 ? 4 : 3, 0), false);
     wait_log(leader, "two processes are using the same data directory");
