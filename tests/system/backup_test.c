@@ -411,6 +411,18 @@ static void wait_leader_at(size_t position)
     }
 }
 
+/* Waits until any node has logged `text`. */
+static void wait_log_anywhere(const char *text)
+{
+    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), NODE_DEADLINE_MS);
+    const struct timespec pause = {.tv_nsec = 10 * 1000 * 1000};
+
+    for (size_t i = 0; !node_log_has(&cluster.nodes[i].node, text); i = (i + 1) % NODES) {
+        cr_assert_lt(ms_clock_now().ns, deadline.ns, "no node logged \"%s\"", text);
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
 /*
  * Two nodes are restored from a backup, and the third restarts with the old cluster's data. The
  * restored nodes must reject the third node and must not receive any of its data.
@@ -450,6 +462,7 @@ Test(backup, node_of_the_old_cluster_is_rejected)
     for (size_t i = 0; i < NODES - 1; i++) {
         cluster_wait_ready(&cluster, i);
     }
+    wait_log_anywhere("a peer belongs to another cluster");
     wait_leader_at(0);
     writer = http_client_create(cluster.nodes[0].node.url);
     ASSERT_STATUS(http_put(writer, "/new", "1", &response), 204);
@@ -459,9 +472,6 @@ Test(backup, node_of_the_old_cluster_is_rejected)
     state = read_all(cluster.nodes[1].node.url);
     cr_assert_null(strstr(state, "/gone"));
     free(state);
-    cr_assert(node_log_has(&cluster.nodes[0].node, "a peer belongs to another cluster") ||
-              node_log_has(&cluster.nodes[1].node, "a peer belongs to another cluster") ||
-              node_log_has(old, "a peer belongs to another cluster"));
     node_kill_all(old);
     for (size_t i = 0; i < NODES - 1; i++) {
         node_stop(&cluster.nodes[i].node);
