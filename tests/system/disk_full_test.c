@@ -709,7 +709,7 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
     if (!disk_create(&disk, image_path, node.data_dir, &reason)) {
         cr_skip("%s", reason);
     }
-    node_start(&node, "--request-timeout", "1000", NULL);
+    node_start(&node, NULL);
     ASSERT_STATUS(http_put(client, "/first", "f", &response), 204);
     ASSERT_STATUS(http_put(client, "/k", "stale", &response), 204);
     if (has_flushed) {
@@ -718,16 +718,20 @@ static void assert_read_only_disk_serves_reads(bool has_flushed)
          * only in the log.
          */
         node_stop(&node);
-        node_start(&node, "--request-timeout", "1000", NULL);
+        node_start(&node, NULL);
     }
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     storaged = admin_worker(&node, "storaged").pid;
     disk_make_read_only(&disk);
-    /* The first write that hits the file system error has an unknown outcome (status 504). */
-    cr_assert_geq(http_put(client, "/other", "v", &response), 504);
-    if (response.status == 504) {
+    /*
+     * The first write that hits the file system error has an unknown outcome (status 504), so it
+     * gets a short deadline. If the node already knows of the error, it rejects the write.
+     */
+    if (send_with("POST", "/v3/kv/put", "{\"key\":\"L290aGVy\"}", "Grpc-Timeout: 1S") == 504) {
         (void)admin_wait_replaced(&node, "storaged", storaged);
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
+    } else {
+        ASSERT_STATUS(response.status, 429);
     }
     ASSERT_STATUS(http_put(client, "/other", "v", &response), 507);
     ASSERT_STATUS(http_get(client, "/k", &response), 200);
