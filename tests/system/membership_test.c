@@ -9,6 +9,20 @@
 
 MEMBERS_SUITE(membership);
 
+/*
+ * Like start_three_with_data(), but also waits until every node has the write. The write needs only
+ * two nodes, so the third might still be bootstrapping, with no connection from the leader.
+ */
+static unsigned start_three_in_sync(void)
+{
+    const unsigned leader = start_three_with_data();
+
+    for (unsigned i = 1; i <= 3; i++) {
+        wait_caught_up(i, leader);
+    }
+    return leader;
+}
+
 /* ---- joining --------------------------------------------------------------------------------- */
 
 Test(membership, new_nodes_join_one_that_has_data_and_all_keep_everything)
@@ -131,7 +145,7 @@ Test(membership, node_lagging_past_log_compaction_gets_a_snapshot)
     expect_value(away, "/after", "2", false);
     expect_value(away, "/before", "1", true);
     expect_value(away, "/key-49", value, true);
-    cr_assert(node_log_has(&peers[away].node, "snapshot installed"));
+    wait_log(away, "snapshot installed");
 
     ASSERT_STATUS(post(leader, 4, peers[4].url), 204);
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
@@ -171,9 +185,10 @@ Test(membership, learner_is_promoted_when_it_has_caught_up)
 {
     unsigned leader;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     ASSERT_CTL(ctl(leader % 3 + 1, "member add 4 %s --learner", peers[4].url), 0);
     cr_assert_str_eq(role_at(leader % 3 + 1, 4), "learner");
+    wait_role(1, 4, "learner");
     ASSERT_CTL(ctl(1, "member promote 4"), 1);
     cr_assert_not_null(strstr(ctl_output, "error: "), "%s", ctl_output);
     cr_assert_str_eq(role_at(1, 4), "learner", "a failed promotion must not change the role");
@@ -239,8 +254,7 @@ Test(membership, learner_of_a_single_node_gets_all_and_catches_up_again)
 
 Test(membership, joining_node_waits_until_it_is_added)
 {
-    start_three();
-    put(1, "/k", "v");
+    (void)start_three_in_sync();
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
     wait_log(4, "add it as a member first");
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
@@ -339,7 +353,7 @@ Test(membership, removed_follower_exits_and_cannot_rejoin)
     unsigned leader;
     unsigned follower;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     follower = leader % 3 + 1;
     ASSERT_STATUS(delete (leader, follower), 204);
     expect_exit(follower, 0);
@@ -361,9 +375,7 @@ Test(membership, follower_removes_itself)
 {
     unsigned follower;
 
-    start_three();
-    put(1, "/k", "v");
-    follower = leader_at(1) % 3 + 1;
+    follower = start_three_in_sync() % 3 + 1;
     ASSERT_STATUS(delete (follower, follower), 204);
     expect_exit(follower, 0);
     finish(follower % 3 + 1, (follower + 1) % 3 + 1, 0);
@@ -373,7 +385,7 @@ Test(membership, removed_leader_exits_and_the_cluster_continues)
 {
     unsigned leader;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     ASSERT_STATUS(delete (leader, leader), 204);
     expect_exit(leader, 0);
     put(leader % 3 + 1, "/k", "w");
@@ -387,7 +399,7 @@ Test(membership, node_removed_while_down_exits_on_restart)
     unsigned leader;
     unsigned away;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     away = leader % 3 + 1;
     node_stop(&peers[away].node);
     ASSERT_CTL(ctl(leader, "member remove %u", away), 0);
@@ -460,8 +472,7 @@ Test(membership, node_with_the_wrong_cluster_key_cannot_join)
         cr_assert_eq(chmod(paths[i], 0600), 0);
     }
     (void)snprintf(key_path, sizeof(key_path), "%s", paths[0]);
-    start_three();
-    put(1, "/k", "v");
+    (void)start_three_in_sync();
     ASSERT_STATUS(post(1, 4, peers[4].url), 204);
     (void)snprintf(key_path, sizeof(key_path), "%s", paths[1]);
     spawn(4, peer_urls(1, 2, 3, 4, 0), true);
@@ -482,7 +493,7 @@ Test(membership, member_moves_to_another_url)
     unsigned leader;
     unsigned moved;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     moved = leader % 3 + 1;
     node_stop(&peers[moved].node);
     (void)snprintf(peers[moved].url, sizeof(peers[moved].url), "http://127.0.0.1:%u", free_port());
@@ -500,7 +511,7 @@ Test(membership, member_moves_to_another_url)
  */
 Test(membership, members_that_have_all_moved_find_each_other)
 {
-    (void)start_three_with_data();
+    (void)start_three_in_sync();
     for (unsigned i = 1; i <= 3; i++) {
         node_stop(&peers[i].node);
         (void)snprintf(peers[i].url, sizeof(peers[i].url), "http://127.0.0.1:%u", free_port());
@@ -521,9 +532,8 @@ Test(membership, leadership_is_transferred_on_request)
     unsigned leader;
     unsigned next;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     next = leader % 3 + 1;
-    wait_caught_up(next, leader);
     ASSERT_CTL(ctl((leader + 1) % 3 + 1, "leader transfer %u", next), 0);
     cr_assert_eq(leader_at((leader + 1) % 3 + 1), next);
     put(leader, "/k", "w");
@@ -558,10 +568,13 @@ Test(membership, impossible_changes_are_rejected_and_change_nothing)
 
 Test(membership, change_that_would_cost_the_quorum_is_rejected)
 {
+    char lost[64];
     unsigned leader;
 
-    leader = start_three_with_data();
+    leader = start_three_in_sync();
     node_stop(&peers[leader % 3 + 1].node);
+    (void)snprintf(lost, sizeof(lost), "\"lost connection to member\" peer=%u", leader % 3 + 1);
+    wait_log(leader, lost);
     ASSERT_STATUS(post(leader, 4, peers[4].url), 409);
     ASSERT_STATUS(delete (leader, (leader + 1) % 3 + 1), 409);
     put(leader, "/k", "w");
