@@ -63,18 +63,35 @@ static int get_status(size_t at, const char *path)
 }
 
 /*
+ * Returns the number of a write that node `at` has acknowledged. A node's first writes can fail if
+ * the cluster has no leader yet.
+ */
+static size_t acked_write(size_t at)
+{
+    size_t number;
+
+    (void)pthread_mutex_lock(&writers[at].lock);
+    number = writers[at].acked;
+    (void)pthread_mutex_unlock(&writers[at].lock);
+    return number;
+}
+
+/*
  * Asserts that the partitioned leader serves only serializable reads and reports itself as
  * unhealthy.
  */
 static void assert_isolated(size_t leader, struct traffic *reader, struct ms_instant since)
 {
     const struct ms_instant until = ms_clock_now();
+    char path[96];
 
+    (void)snprintf(path, sizeof(path), "/traffic/%s/%08zu?consistency=serializable",
+                   writers[leader].name, acked_write(leader));
     cr_assert_eq(traffic_count_succeeded(&writers[leader], since, until), 0,
                  "a write was acknowledged without a quorum");
     cr_assert_eq(traffic_count_succeeded(reader, since, until), 0,
                  "a linearizable read succeeded without a quorum");
-    cr_assert_eq(get_status(leader, "/traffic/at-1/00000001?consistency=serializable"), 200);
+    cr_assert_eq(get_status(leader, path), 200);
     cr_assert_eq(get_status(leader, "/health"), 503);
     cr_assert_eq(get_status(leader, "/livez"), 200);
 }
