@@ -239,6 +239,8 @@ Test(history, only_a_lack_of_space_on_some_member_compacts_recent_history)
         (void)put(0, "/w", value);
     }
     wait_compacted(0, first + 1);
+    /* The follower reports the compaction after proposing it, but before applying it. */
+    wait_compacted(follower, first + 1);
     cr_assert_gt(metric(follower, "metastore_history_forced_compactions_total"), 0);
     cr_assert(node_log_has(&cluster.nodes[follower].node, "compacting history early"));
     cr_assert_eq(metric(0, "metastore_history_forced_compactions_total"), 0);
