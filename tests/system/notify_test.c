@@ -6,7 +6,9 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/ptrace.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -84,8 +86,8 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
 {
     const char *environment[] = {"WATCHDOG_USEC=200000", NULL};
     struct ms_instant began;
+    char text[1024];
     pid_t pid;
-    int fed = 0;
 
     node_spawn(&node, &(struct node_launch){
                           .environment = environment,
@@ -99,12 +101,21 @@ Test(notify, watchdog_is_notified_only_while_all_workers_respond)
 
     /*
      * Watchdog notifications pause while a worker is unresponsive, and resume after it is replaced.
+     * Suspend the worker with ptrace. The supervisor kills it at the liveness deadline, but cannot
+     * reap it before the tracer has, so the worker stays unresponsive until the waitpid().
      */
-    pid = admin_kill_worker(&node, "raftd", SIGSTOP);
-    while (!node_wait_gone(pid, 0)) {
-        fed += node_wait_notify(&node, "WATCHDOG=1", 50, NULL, 0);
+    pid = admin_worker(&node, "raftd").pid;
+    if (ptrace(PTRACE_SEIZE, pid, NULL, NULL) != 0) {
+        cr_skip("needs ptrace");
     }
-    cr_assert_leq(fed, 5, "%d watchdog notifications were sent while a worker hung", fed);
+    cr_assert_eq(ptrace(PTRACE_INTERRUPT, pid, NULL, NULL), 0);
+    cr_assert(node_wait_gone(pid, NODE_DEADLINE_MS));
+    while (recv(node.ready_fd, text, sizeof(text), MSG_DONTWAIT) >= 0) {
+        /* Discard the notifications from before the deadline. */
+    }
+    cr_assert_not(node_wait_notify(&node, "WATCHDOG=1", 250, NULL, 0),
+                  "the watchdog was notified while a worker hung");
+    cr_assert_eq(waitpid(pid, NULL, __WALL), pid);
     cr_assert(node_wait_notify(&node, "WATCHDOG=1", NODE_DEADLINE_MS, NULL, 0));
     node_finish(&node);
 }
