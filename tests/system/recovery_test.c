@@ -58,6 +58,18 @@ static void reconnect(void)
     client = http_client_create(node.url);
 }
 
+/* Waits until a number in the status exceeds `limit`. There is no notification, so this polls. */
+static void wait_status_above(const char *name, uint64_t limit)
+{
+    const struct ms_instant began = ms_clock_now();
+
+    while (admin_status_number(&node, name) <= limit) {
+        cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), NODE_DEADLINE_MS,
+                     "%s did not exceed %llu", name, (unsigned long long)limit);
+        (void)usleep(5000);
+    }
+}
+
 Test(recovery, an_graceful_stop_keeps_everything_and_leaves_no_memory)
 {
     char names[NAMES_MAX][256];
@@ -140,7 +152,7 @@ Test(recovery_by_default, snapshots_are_written_and_recovered_from)
     for (int i = 0; i < 40 && admin_status_number(&node, "snapshot_index") == 0; i++) {
         put_numbers(i * 50, i * 50 + 50);
     }
-    cr_assert_gt(admin_status_number(&node, "snapshot_index"), 0, "no snapshot after 2000 writes");
+    wait_status_above("snapshot_index", 0);
     cr_assert_geq(files_list(snap_dir, "", names, NAMES_MAX), 1);
     put_numbers(5000, 5020);
     node_power_cut(&node);
@@ -157,7 +169,7 @@ Test(recovery, log_is_compacted_after_a_snapshot)
     for (int i = 0; i < 60 && admin_status_number(&node, "first_index") <= 1; i++) {
         put_numbers(i * 50, i * 50 + 50);
     }
-    cr_assert_gt(admin_status_number(&node, "first_index"), 1);
+    wait_status_above("first_index", 1);
     cr_assert_leq(admin_status_number(&node, "first_index"),
                   admin_status_number(&node, "snapshot_index") + 1);
     node_finish(&node);
@@ -215,12 +227,14 @@ static void wait_until_readable(void)
  */
 static void expect_rebuild(const char *removal, const char *victim)
 {
-    pid_t storaged = admin_worker(&node, "storaged").pid;
+    /* Suspend storaged, so that it cannot remove or recreate files while the command runs. */
+    pid_t storaged = admin_kill_worker(&node, "storaged", SIGSTOP);
 
     in_memory_dir(removal);
     if (victim != NULL) {
         (void)admin_kill_worker(&node, victim, SIGKILL);
     }
+    (void)kill(storaged, SIGCONT); /* This fails if storaged was the victim. */
     cr_assert(node_wait_gone(storaged, NODE_DEADLINE_MS), "%s is not noticed", removal);
     wait_until_readable();
     (void)admin_kill_worker(&node, "apid", SIGKILL);
@@ -429,6 +443,7 @@ Test(recovery_by_default, a_corrupt_newest_snapshot_is_not_trusted)
     for (int i = 0; i < 60 && admin_status_number(&node, "first_index") <= 1; i++) {
         put_numbers(i * 50, i * 50 + 50);
     }
+    wait_status_above("first_index", 1);
     cr_assert_gt(admin_status_number(&node, "snapshot_index"), 0);
     node_power_cut(&node);
     count = files_list(snap_dir, "", names, NAMES_MAX);
@@ -601,7 +616,8 @@ Test(recovery, interrupted_replay_resumes_at_the_next_start)
     node_start(&node, NULL);
     reconnect();
     assert_numbers(0, 1);
-    cr_assert_lt((uint64_t)(first + last_replayed()), admin_status_number(&node, "applied"));
+    /* A read does not wait until the first entry of the new term is applied. */
+    wait_status_above("applied", (uint64_t)(first + last_replayed()));
     node_finish(&node);
 }
 
