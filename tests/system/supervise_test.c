@@ -236,7 +236,7 @@ Test(supervise, not_even_a_stopped_worker_outlives_the_supervisor)
     node_start(&node, NULL);
     pid = admin_kill_worker(&node, "storaged", SIGSTOP);
     cr_assert_eq(kill(node.pid, SIGKILL), 0);
-    cr_assert(node_wait_gone(pid, 1000));
+    cr_assert(node_wait_gone(pid, NODE_DEADLINE_MS));
     (void)node_wait_exit(&node, NODE_DEADLINE_MS);
     node_start(&node, NULL);
     node_finish(&node);
@@ -264,13 +264,25 @@ Test(supervise, the_processes_have_their_names)
     node_finish(&node);
 }
 
+static const char livez_request[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
+
+/* Sends a request. Returns true if a response arrives and does not have "Connection: close". */
+static bool is_kept_alive(int fd)
+{
+    char reply[1024] = "";
+
+    return http_raw_send(fd, livez_request, sizeof(livez_request) - 1) &&
+           read(fd, reply, sizeof(reply) - 1) > 0 &&
+           strcasestr(reply, "\r\nconnection: close\r\n") == NULL;
+}
+
 /*
- * Stops the node while clients are active. Returns false if the clients were so slow that the node
- * considered them idle. Such a run is inconclusive.
+ * Stops the node while clients are active. Returns false if the clients or apid were so slow that
+ * the node might have considered the clients idle. Such a run is inconclusive.
  */
 static bool stop_among_busy_clients(void)
 {
-    static const char request[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    const int probe = http_raw_connect(node.port);
     struct pollfd polls[8];
     const size_t count = sizeof(polls) / sizeof(polls[0]);
     struct ms_instant began;
@@ -281,19 +293,25 @@ static bool stop_among_busy_clients(void)
 
     for (size_t i = 0; i < count; i++) {
         polls[i] = (struct pollfd){.fd = http_raw_connect(node.port), .events = POLLIN};
-        cr_assert(http_raw_send(polls[i].fd, request, sizeof(request) - 1));
-        cr_assert_gt(read(polls[i].fd, reply, sizeof(reply)), 0);
+        cr_assert(is_kept_alive(polls[i].fd));
     }
+    cr_assert(is_kept_alive(probe));
     began = ms_clock_now();
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, NULL, 0));
+    while (is_kept_alive(probe)) {
+        /* The supervisor sends STOPPING=1 before it tells apid, so wait until apid knows. */
+    }
+    (void)close(probe);
     (void)poll(polls, count, 20); /* Simulates client work between two requests. */
     for (size_t i = 0; i < count; i++) {
-        is_sent = http_raw_send(polls[i].fd, request, sizeof(request) - 1) && is_sent;
+        is_sent = http_raw_send(polls[i].fd, livez_request, sizeof(livez_request) - 1) && is_sent;
     }
     in_time = ms_clock_elapsed_ms(began, ms_clock_now()) < 100;
     cr_assert(is_sent || !in_time, "a connection was closed at once");
     for (size_t i = 0; i < count; i++) {
+        cr_assert_eq(poll(&polls[i], 1, NODE_DEADLINE_MS), 1);
+        in_time = ms_clock_elapsed_ms(began, ms_clock_now()) < 100;
         (void)http_raw_read(polls[i].fd, reply, sizeof(reply), NODE_DEADLINE_MS, &closed);
         (void)close(polls[i].fd);
         if (in_time) {
@@ -320,7 +338,7 @@ Test(supervise, shutdown_sends_connection_close_to_active_clients)
         node_start(&node, NULL);
         is_conclusive = stop_among_busy_clients();
     }
-    cr_assert(is_conclusive, "this machine is too busy");
+    cr_assert(is_conclusive, "no timely \"Connection: close\", or this machine is too busy");
     node_finish(&node);
 }
 
