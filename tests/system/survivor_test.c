@@ -31,11 +31,13 @@ Test(survivor, local_backup_works_without_a_leader)
     struct http_client *writer;
 
     name_backup();
-    cluster_init(&cluster, NODES, NODES, arguments);
+    cluster_init(&cluster, NODES, NODES, NULL);
+    /* Only the survivor has the short timeout, so write through another node. */
+    cluster.node_arguments[0] = arguments;
     cluster_start_all(&cluster);
     (void)cluster_state_wait_leader(&cluster);
     last = &cluster.nodes[0].node;
-    writer = http_client_create(last->url);
+    writer = http_client_create(cluster.nodes[1].node.url);
     ASSERT_STATUS(http_put(writer, "/k", "v", &response), 204);
     http_client_destroy(writer);
     free(cluster_state_wait_equal(&cluster, "/"));
@@ -94,7 +96,7 @@ Test(survivor, restore_includes_the_whole_log_of_a_surviving_member)
     put_at(0, "/a");
     put_at(0, "/b");
     cluster_kill(&cluster, 1, true);
-    (void)cluster_state_wait_leader(&cluster);
+    (void)cluster_state_wait_other_leader(&cluster, 0, 1, NODE_DEADLINE_MS);
     put_at(0, "/c");
     cluster_kill(&cluster, 2, true);
     cluster_kill(&cluster, 0, true);
