@@ -144,8 +144,12 @@ static inline bool log_script_wait(struct log_store *store, unsigned *waits)
 {
     struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-    if ((*waits)++ == 20 || poll(&wait, 1, 1000) != 1) {
+    if ((*waits)++ == 20) {
         return false;
+    }
+    if (poll(&wait, 1, 1000) != 1) {
+        /* If the disk is not full, the next segment is still being prepared. */
+        return log_store_space(store, NULL) == MS_LOG_SPACE_OK;
     }
     log_store_service(store);
     return *waits < 4 || log_store_space(store, NULL) == MS_LOG_SPACE_OK;

@@ -98,6 +98,7 @@ static uint64_t kill_writer(const struct implementation *implementation, const c
     if (child == 0) {
         (void)close(fds[0]);
         write_until_killed(implementation, path, fds[1]);
+        (void)pause(); /* The writer reaches the end of the script if the parent is delayed. */
         _exit(1);
     }
     (void)close(fds[1]);

@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
+#include "storaged/wal/private.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/wal/fixture.h"
 
@@ -282,6 +283,8 @@ static void wait_for_segment(struct log_store *store, const char *dir, uint64_t 
 
 Test(wal, low_space_is_reported_early_and_compaction_frees_space)
 {
+    const raft_index entries_per_segment =
+        (SEGMENT - WAL_BATCHES_AT - WAL_RESERVE_BYTES) / WAL_BLOCK_BYTES;
     struct fake_disk disk = {.fail_at = -1};
     struct disk_io io = fake_io(&disk);
     struct log_store *store = NULL;
@@ -297,16 +300,15 @@ Test(wal, low_space_is_reported_early_and_compaction_frees_space)
     /* Wait for segment 3. Once it exists, all preallocated segments are ready. */
     wait_for_segment(store, f.dir, 3);
     __atomic_store_n(&disk.full, true, __ATOMIC_SEQ_CST);
+    /* Start the second segment. The preallocation thread then fails to create a new spare one. */
+    while (last <= entries_per_segment) {
+        wal_fixture_put(store, ++last, 1000);
+        cr_assert_eq(fixture_sync(store, NULL), MS_OK);
+    }
     while (log_store_space(store, NULL) == MS_LOG_SPACE_OK) {
         struct pollfd wait = {.fd = log_store_event_fd(store), .events = POLLIN};
 
-        wal_fixture_put(store, ++last, 1000);
-        cr_assert_eq(fixture_sync(store, NULL), MS_OK);
-        /*
-         * Wait briefly, so that the preallocation thread can notice the full disk before this loop
-         * has filled all of the preallocated segments.
-         */
-        (void)poll(&wait, 1, 5);
+        cr_assert_eq(poll(&wait, 1, TEST_TIMEOUT_MS), 1, "low disk space was not reported");
         log_store_service(store);
     }
     /*
