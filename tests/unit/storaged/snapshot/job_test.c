@@ -8,6 +8,7 @@
 
 #include "storaged/snapshot/job.h"
 #include "tests/engine_hash.h"
+#include "tests/timeouts.h"
 #include "tests/unit/storaged/snapshot/fixture.h"
 
 /*
@@ -105,10 +106,15 @@ Test(snapshot, captures_the_state_at_job_start)
         MUST(snapshot_job_start(job, NULL, err));
         cr_assert(snapshot_job_busy(job));
         cr_assert_eq(snapshot_job_start(job, NULL, NULL), MS_EBUSY);
-        while (poll(&done, 1, 0) == 0) {
+        /*
+         * Limit the writes. The engine cannot reuse pages while the snapshot is open, so it would
+         * run out of memory if the job were slow.
+         */
+        for (int batch = 0; batch < 50 && poll(&done, 1, 0) == 0; batch++) {
             write_some(&world, 20);
             compact_to(&world, meta.revision - 5 + (uint64_t)round, 1);
         }
+        cr_assert_eq(poll(&done, 1, TEST_TIMEOUT_MS), 1);
         MUST(snapshot_job_collect(job, &outcome));
         cr_assert_eq(outcome.status, MS_OK, "%s", outcome.err.text);
         cr_assert_eq(outcome.file.index, meta.applied);
