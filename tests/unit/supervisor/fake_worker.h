@@ -10,6 +10,7 @@
  *   picky              Rejects every reload.
  *   dies-of-reload     Dies when it receives RELOAD.
  *   freeze             Suspends itself before READY, on its first start only.
+ *   freeze-on-stop     Suspends itself when it receives STOP.
  *   mute               Stops responding after READY. Only SIGKILL and SIGABRT end it.
  *   stubborn           Ignores DRAIN and STOP.
  *   accuse             Reports a protocol violation by storaged, on its first start only.
