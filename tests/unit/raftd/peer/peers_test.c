@@ -4,6 +4,7 @@
  */
 #include "tests/unit/raftd/peer/fixture.h"
 
+#include "tests/free_port.h"
 #include "tests/seed.h"
 
 /* ---- messages ---- */
@@ -285,12 +286,11 @@ Test(peers, redial_uses_exponential_backoff)
 {
     struct network *network = network_create(false, 1);
     const struct fixture_node *node = network_node(network, 1);
-    const int fd = fixture_listen(&network_node(network, 2)->port);
     const uint64_t start_ms = uv_hrtime() / 1000000;
     uint64_t few_ms;
     uint64_t many_ms;
 
-    (void)close(fd); /* Close the socket, so that nothing listens on the member's port. */
+    network_node(network, 2)->port = free_port(); /* Nothing listens on this port. */
     network_set_members(network, 1, 2);
     network_until(network, node->node_down[2] >= 3);
     few_ms = uv_hrtime() / 1000000 - start_ms;
