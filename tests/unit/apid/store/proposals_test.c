@@ -190,16 +190,20 @@ static unsigned count_proposals(uint64_t duration_ms)
  */
 Test(proposals, follower_resends_after_an_election_timeout)
 {
-    unsigned count;
+    struct ms_command command;
+    struct ms_instant start;
     int fd;
 
-    fixture_start(4000);
+    fixture_start(TEST_TIMEOUT_MS);
     fixture.apid.store->options.election_timeout_ms = 100;
     fixture_status_of(MS_RAFT_FOLLOWER, 2, 1);
     fd = fixture_connect(fixture.port);
+    start = ms_clock_now();
     fixture_start_put(fd, "/a", "v");
-    count = count_proposals(550);
-    cr_assert(count >= 3 && count <= 6, "%u proposals in 5.5 election timeouts", count);
+    for (uint64_t resent = 0; resent < 4; resent++) {
+        (void)fixture_expect_proposal("/a", &command);
+        cr_assert_geq(ms_clock_elapsed_ms(start, ms_clock_now()), resent * 100, "resent too early");
+    }
     cr_assert_leq(store_next_due_ms(fixture.apid.store, ms_clock_now()), 100);
     (void)close(fd);
 }
