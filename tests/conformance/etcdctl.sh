@@ -115,7 +115,7 @@ END
 normalize() {
     sed -E -e '/^\{"level":/d' \
         -e 's/127\.0\.0\.1:[0-9]{4,5}/ADDRESS/g; s/\b(default|node1)\b/NAME/g' \
-        -e 's/took = [0-9.]+.?s/took = TIME/; s/remaining\([0-9]+s/remaining(TIME/' \
+        -e 's/took = [0-9.]+[^s]*s/took = TIME/; s/remaining\([0-9]+s/remaining(TIME/' \
         -e 's/"(cluster_id|member_id|ID|lease|leader|raft[A-Z_a-z]+|dbSize|dbSizeInUse|hash)":[0-9]+/"\1":N/g' \
         -e 's/"version":"[0-9.]+"/"version":V/; s/^(http:..ADDRESS), .* kB, (true, false), .*/\1, STATUS, \2/' \
         -e 's/\b[0-9a-f]{10,16}\b/ID/g; s/^(Member|Leadership transferred from) +[0-9]+/\1 ID/; s/ to [0-9]+$/ to ID/' \
