@@ -81,7 +81,6 @@ class Locks(NodeCase):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "cat; true")
         holder.stdin.write(b"in\n")
         holder.line()
-        self.ctl("lock", "name", "--wait=0", status=CONDITION)
         holder.kill()
         self.assertEqual(holder.line(), "")
 

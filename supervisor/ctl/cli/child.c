@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -36,6 +37,13 @@ static bool set_variables(const struct child_options *options)
            setenv("METASTORECTL_REVISION", revision, 1) == 0;
 }
 
+static bool wait_for_start(int start_fd)
+{
+    eventfd_t count;
+
+    return TEMP_FAILURE_RETRY(eventfd_read(start_fd, &count)) == 0;
+}
+
 static _Noreturn void become_program(const struct child_options *options, pid_t parent)
 {
     sigset_t none;
@@ -51,7 +59,8 @@ static _Noreturn void become_program(const struct child_options *options, pid_t 
     (void)signal(SIGXFSZ, SIG_DFL);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
         (!options->new_process_group || setpgid(0, 0) == 0) &&
-        (options->input == NULL || set_input(options)) && set_variables(options)) {
+        (options->input == NULL || set_input(options)) && set_variables(options) &&
+        (options->start_fd == NULL || wait_for_start(*options->start_fd))) {
         (void)execvp(options->argv[0], options->argv);
     }
     saved_errno = errno;

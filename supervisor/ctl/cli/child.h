@@ -25,6 +25,8 @@ struct child_options {
     size_t input_bytes;
     /* If true, the child gets its own process group, so that signals also reach its descendants. */
     bool new_process_group;
+    /* If not NULL, points to an eventfd. The program runs only once that eventfd is signaled. */
+    const int *start_fd;
 };
 
 /* A child process. A zeroed struct means that no child was started. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -20,11 +21,6 @@ static _Noreturn void become_guard(const struct job *job, pid_t parent)
 
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, NULL);
-    /*
-     * This is the guard process, whose task is to kill the job when metastorectl dies. Move the
-     * guard to its own process group, so that it survives a SIGKILL sent to metastorectl's group.
-     */
-    (void)setpgid(0, 0);
     (void)close_range(0, ~0u, 0);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     while (getppid() == parent) {
@@ -34,34 +30,60 @@ static _Noreturn void become_guard(const struct job *job, pid_t parent)
     _exit(0);
 }
 
-int job_start(struct job *job, const struct child_options *options, struct ms_err *err)
+/* Returns false and sets errno if the guard cannot be started. */
+static bool start_guard(struct job *job)
 {
     const pid_t parent = getpid();
+    const pid_t pid = fork();
+
+    if (pid == 0) {
+        become_guard(job, parent);
+    }
+    if (pid < 0) {
+        return false;
+    }
+    job->guard = pid;
+    /* In its own process group, the guard survives a SIGKILL sent to metastorectl's group. */
+    return setpgid(pid, pid) == 0;
+}
+
+/*
+ * Starts the child and its guard. The program runs only once the guard exists. Otherwise its
+ * children would survive if metastorectl were killed in between.
+ */
+static int start_guarded(struct job *job, struct child_options options, struct ms_err *err)
+{
+    const int start_fd = eventfd(0, EFD_CLOEXEC);
     int rc;
 
+    if (start_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot start %s", options.argv[0]);
+    }
+    options.start_fd = &start_fd;
+    rc = child_start(&job->child, &options, err);
+    job->group = job->child.pid;
+    if (rc == MS_OK && (!start_guard(job) || eventfd_write(start_fd, 1) != 0)) {
+        rc = ms_err_set(err, MS_EIO, errno,
+                        "cannot start the process that kills %s if metastorectl dies",
+                        options.argv[0]);
+        job_signal(job, SIGKILL);
+        (void)child_reap(&job->child, NULL);
+        job_fini(job);
+    }
+    (void)close(start_fd);
+    return rc;
+}
+
+int job_start(struct job *job, const struct child_options *options, struct ms_err *err)
+{
     *job = (struct job){.group = 0};
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
         return ms_err_set(err, MS_EIO, errno,
                           "cannot become the subreaper for the descendants of %s",
                           options->argv[0]);
     }
-    rc = child_start(&job->child, options, err);
-    if (rc != MS_OK || !options->new_process_group) {
-        return rc;
-    }
-    job->group = job->child.pid;
-    job->guard = fork();
-    if (job->guard == 0) {
-        become_guard(job, parent);
-    }
-    if (job->guard < 0) {
-        rc = ms_err_set(err, MS_EIO, errno,
-                        "cannot start the process that kills %s if metastorectl dies",
-                        options->argv[0]);
-        job_signal(job, SIGKILL);
-        (void)child_reap(&job->child, NULL);
-    }
-    return rc;
+    return options->new_process_group ? start_guarded(job, *options, err)
+                                      : child_start(&job->child, options, err);
 }
 
 /* Returns the parent of a process, or 0 if the process no longer exists. */
