@@ -63,7 +63,7 @@ class EventsCase(ApiCase):
 
 class Elections(EventsCase):
     def start(self, *options):
-        self.nodes = self.start_cluster(3, "--liveness-deadline=10m", "--election-timeout=400", *options)
+        self.nodes = self.start_cluster(3, "--liveness-deadline=10m", "--election-timeout=1000", *options)
         self.ctl("put", "/a", "1")
 
     def leader(self):
@@ -98,7 +98,7 @@ class Elections(EventsCase):
         old, leader, followers = self.leader()
         with self.suspended(leader, "raftd"):
             for event in self.expect(followers, "election_timeout", old):
-                self.assertGreaterEqual(event["duration_ms"], 200)
+                self.assertGreaterEqual(event["duration_ms"], 500)
                 self.assertIn(f"silent for {event['duration_ms']} ms", event["message"])
         self.expect([leader], "election_timeout", old)
 
@@ -145,7 +145,7 @@ class Elections(EventsCase):
         self.ctl("events", f"--endpoints={DEAD_URL},{followers[0].url}", status=UNAVAILABLE)
 
     def test_membership_changes_are_recorded_once(self):
-        self.start("--election-timeout=1000")
+        self.start()
         old, leader, followers = self.leader()
         port, = free_ports(1)
         self.ctl("-S", leader.socket, "member", "add", "4", "http://127.0.0.1:1", "--learner")
