@@ -29,8 +29,8 @@ static int keep_only_self(struct ms_config *config, node_id id, struct ms_err *e
 }
 
 /*
- * Fails if a subdirectory of node_dir holds a node's data. Otherwise the
- * node would start with an empty store in node_dir, and that data would appear to be lost.
+ * Fails if a subdirectory of node_dir holds a node's data. Otherwise the node would start with an
+ * empty store in node_dir, and that data would appear to be lost.
  */
 static int check_unused(const char *node_dir, struct ms_err *err)
 {

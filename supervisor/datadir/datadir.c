@@ -420,6 +420,7 @@ static bool has_entry(const char *dir, const char *name)
 static int check_no_unfinished_restore(const char *node_dir, struct ms_err *err)
 {
     char work_dir[MS_CONFIG_PATH_BYTES];
+    struct stat st;
 
     if (has_entry(node_dir, IDENTITY_NAME)) {
         return MS_OK;
@@ -430,7 +431,7 @@ static int check_no_unfinished_restore(const char *node_dir, struct ms_err *err)
                           "restore again",
                           node_dir);
     }
-    if (datadir_restore_path(node_dir, work_dir) && has_entry(work_dir, ".")) {
+    if (datadir_restore_path(node_dir, work_dir) && lstat(work_dir, &st) == 0) {
         return ms_err_set(err, MS_EINVAL, 0,
                           "a restore into data dir %s has not finished; run the restore again, or "
                           "remove %s to start without the restored data",

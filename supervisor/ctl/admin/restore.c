@@ -363,8 +363,15 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
     struct ms_config *config = &restore->request.config;
     struct datadir datadir = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1};
+    char sibling[MS_CONFIG_PATH_BYTES];
+    struct stat st;
     int rc = remove_leftover(restore->work_dir, err);
 
+    /* An interrupted restore worked next to the node's directory if that did not exist yet. */
+    if (rc == MS_OK && restore->is_inside &&
+        datadir_restore_path(restore->config.node_dir, sibling) && lstat(sibling, &st) == 0) {
+        rc = remove_leftover(sibling, err);
+    }
     if (rc != MS_OK) {
         return rc;
     }
