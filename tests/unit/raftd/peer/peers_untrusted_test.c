@@ -393,14 +393,23 @@ struct wiretap {
     uv_timer_t pause;
     size_t flip_at; /* Offset of the byte to corrupt, or SIZE_MAX for none. */
     bool open;
+    unsigned closing;        /* Number of `sides` that libuv has not finished closing. */
     struct wiretap *entries; /* Forwards the second connection, for log entries. Owned. */
 };
+
+static void wiretap_on_closed(uv_handle_t *handle)
+{
+    struct wiretap *tap = handle->data;
+
+    tap->closing--;
+}
 
 static void wiretap_disconnect(struct wiretap *tap)
 {
     for (size_t i = 0; tap->open && i < 2; i++) {
         (void)uv_poll_stop(&tap->sides[i]);
-        uv_close((uv_handle_t *)&tap->sides[i], NULL);
+        uv_close((uv_handle_t *)&tap->sides[i], wiretap_on_closed);
+        tap->closing++;
         (void)close(tap->fds[i]);
     }
     tap->open = false;
@@ -460,10 +469,14 @@ static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
 {
     struct wiretap *first = handle->data;
     struct wiretap *tap = first->open ? first->entries : first;
-    int fd = accept4(first->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    int fd;
 
     (void)status;
     (void)events;
+    if (tap->closing > 0) {
+        return; /* The handles cannot be reused yet. The next poll reports the connection again. */
+    }
+    fd = accept4(first->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0 || tap->open || first->target_port == 0) {
         if (fd >= 0) {
             (void)close(fd);
