@@ -197,13 +197,14 @@ Test(members, a_deadline_leaves_the_outcome_unknown)
 {
     struct ms_member_request request;
     const char *response;
-    char url[256];
     int fd;
 
     start_node(100);
     fd = fixture_connect(fixture.port);
     start_add(fd, "4", "http://h:1");
-    request = receive_request(url, sizeof(url));
+    /* receive_request() would fail if the short deadline had already passed. */
+    memcpy(&request, fixture_message(&fixture.raftd, MS_IPC_MEMBER_REQUEST).body, sizeof(request));
+    ms_link_release(&fixture.raftd);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504");
     cr_assert_not_null(strstr(response, "the outcome is unknown"), "%s", response);

@@ -210,6 +210,7 @@ Test(proposals, follower_resends_after_an_election_timeout)
 
 Test(proposals, nothing_is_repeated_while_the_link_to_the_leader_is_saturated)
 {
+    struct ms_command command;
     struct ms_metrics *raftd;
     int fd;
 
@@ -220,9 +221,10 @@ Test(proposals, nothing_is_repeated_while_the_link_to_the_leader_is_saturated)
     fixture_status_of(MS_RAFT_FOLLOWER, 2, 1);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
-    cr_assert_eq(count_proposals(200), 1);
+    (void)fixture_expect_proposal("/a", &command);
+    cr_assert_eq(count_proposals(200), 0);
     ms_metrics_set(raftd, MS_METRIC_PEER_LEADER_LINK_SATURATED, 0);
-    cr_assert_geq(count_proposals(200), 1);
+    (void)fixture_expect_proposal("/a", &command);
     (void)close(fd);
 }
 
@@ -245,20 +247,23 @@ Test(proposals, nothing_is_repeated_on_the_leader_or_without_one)
 Test(proposals, timeout_reports_an_unknown_outcome)
 {
     struct ms_command command;
-    struct ms_op_id id;
+    struct ms_propose propose;
     const char *response;
     int fd;
 
     fixture_start(50);
     fd = fixture_connect(fixture.port);
     fixture_start_put(fd, "/a", "v");
-    id = fixture_expect_proposal("/a", &command);
+    /* fixture_expect_proposal() would fail if the short deadline had already passed. */
+    memcpy(&propose, fixture_message(&fixture.raftd, MS_IPC_PROPOSE).body, sizeof(propose));
+    ms_link_release(&fixture.raftd);
     response = fixture_receive(fd, false);
     fixture_expect_start(response, "HTTP/1.1 504 Gateway Timeout\r\n");
     fixture_expect_part(response, "the outcome is unknown");
     /* This result arrives after the client's request has already timed out. */
-    fixture_apply(id, MS_RESULT_OK, 2);
+    fixture_apply(propose.id, MS_RESULT_OK, 2);
     fixture_run_once();
+    fixture.apid.rest.timeout_ms = FIXTURE_TIMEOUT_MS;
     fixture_start_put(fd, "/b", "v");
     (void)fixture_expect_proposal("/b", &command);
     cr_assert_eq(command.ack_seq, 2, "a timed-out proposal must advance the ack watermark");
