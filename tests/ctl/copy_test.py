@@ -2,7 +2,7 @@
 import os
 import signal
 
-from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd, suspend
+from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd, suspend, until
 from proxy import proxy
 
 
@@ -10,6 +10,12 @@ class Copies(NodeCase):
     def fill(self, url):
         self.ctl("-e", url, "import", stdin=as_export((f"/k/{n}", str(n)) for n in range(300)))
         self.ctl("-e", url, "put", os.fsdecode(b"/\xff"), "--ttl=600", stdin="\0\n")
+
+    def start_target(self):
+        """Starts another node, and waits for the cluster version that `import --from` requires."""
+        target, = self.start_cluster(1)
+        until(lambda: self.json("-S", target.socket, "status")[0]["node"]["cluster_version"] > 1)
+        return target
 
     def await_equal(self, mirror, revision):
         while not (line := mirror.line()).startswith("state equal") or not line.endswith(f"revision {revision}"):
@@ -88,7 +94,7 @@ class Copies(NodeCase):
         self.fill(self.node.url)
         args = ("import", "--from", self.node.url, "--from-prefix=/k/", "--once")
         self.ctl(*args, "--replace", status=USAGE)
-        target, = self.start_cluster(1)
+        target = self.start_target()
         self.ctl("import", stdin=as_export([("/k/1", "other"), ("/k/extra", ""), ("/outside", "")]))
         self.ctl(*args, status=CONDITION)
         with proxy(target, False, None, "/metastorepb.Migration/Import", skip=1) as url:
@@ -98,7 +104,7 @@ class Copies(NodeCase):
 
     def test_foreign_write_to_the_target_is_detected_and_preserved(self):
         self.fill(self.node.url)
-        self.start_cluster(1)
+        self.start_target()
         mirror = self.spawn(CTL, "import", "--from", self.node.url, "--from-prefix=/k/")
         mirror.line()
         self.ctl("put", "/outside", "", "-e", self.node.url)
