@@ -132,6 +132,18 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
+ * Returns true if this node has voted for another node in an election that is still undecided. The
+ * vote must first be written to disk, so a campaign of this node could overtake it. The candidate
+ * would then lose the leadership that it had just won.
+ */
+static bool awaits_other_candidate(const struct election *election)
+{
+    const struct raft_basic_status *basic = election->basic;
+
+    return basic->term > election->known_term && basic->vote != 0 && basic->vote != basic->id;
+}
+
+/*
  * Returns true if this node should campaign now, without waiting for the election timeout. A node
  * does so if it is the only voter, or if it has scheduled an early campaign that is now due.
  *
@@ -145,7 +157,8 @@ bool election_should_campaign(struct election *election, const struct entry_stor
     const struct raft_basic_status *basic = election->basic;
     const bool alone = basic->sole_voter && basic->state == RAFT_STATE_FOLLOWER;
     const bool early = election->early_due && now.ns >= election->early_from.ns &&
-                       now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE;
+                       now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE &&
+                       !awaits_other_candidate(election);
 
     if (!(alone || early) || !basic->is_voter || basic->lead != 0 ||
         now.ns < election->can_vote_at.ns ||
