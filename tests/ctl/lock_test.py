@@ -84,6 +84,16 @@ class Locks(NodeCase):
         holder.kill()
         self.assertEqual(holder.line(), "")
 
+    def test_the_holder_cannot_be_suspended_without_its_command(self):
+        # The kernel ignores SIGTSTP in an orphaned process group, so give the holder a group below this process.
+        holder = self.enterContext(Process((CTL, "lock", "name", "--", "sh", "-c", "echo in; exec cat"), bufsize=0,
+                                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=self.env, process_group=0))
+        self.addCleanup(holder.kill)
+        holder.line()
+        holder.send_signal(signal.SIGTSTP)
+        holder.stdin.close()
+        self.assertEqual(holder.status(), 0)
+
     def test_the_command_dies_with_the_holder(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "echo in; exec cat")
         holder.line()

@@ -71,6 +71,11 @@ static int start_guarded(struct job *job, struct child_options options, struct m
         job_fini(job);
     }
     (void)close(start_fd);
+    /*
+     * Ctrl-Z does not reach the job's process group. It would suspend only metastorectl, and the
+     * job would keep running after its lock had expired.
+     */
+    (void)signal(SIGTSTP, SIG_IGN);
     return rc;
 }
 
