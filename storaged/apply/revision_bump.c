@@ -77,7 +77,7 @@ uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *pro
                                 : REVISION_BUMP_LONG_PER_TERM;
     const uint64_t unknown_ms = promotion->wall_ms - MIN(promotion->wall_ms, promotion->synced_ms);
     const uint64_t by_clock = revision_bump_first_term(promotion->wall_ms, 0) * per_ms;
-    const uint64_t by_source = promotion->revision + unknown_ms * per_ms;
+    const uint64_t by_source = promotion->source_revision + unknown_ms * per_ms;
     const uint64_t estimate = MIN(MAX(by_clock, by_source), MS_IMPORT_NUMBER_MAX);
 
     return MAX(estimate, MAX(promotion->revision, promotion->min_revision)) + 1;
@@ -98,8 +98,7 @@ static int load(void *ctx, const uint8_t *name, size_t name_bytes, const uint8_t
     apply->restored = true;
     apply->restored_by_old_build = is_old;
     apply->restored_term = ms_le_get_u64(value);
-    apply->restored_min_revision =
-        is_old ? 0 : ms_le_get_u64(value + REVISION_BUMP_OLD_RECORD_BYTES + 1);
+    apply->restored_min_revision = revision_bump_record_min_revision(value, value_bytes);
     return MS_OK;
 }
 

@@ -85,8 +85,12 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 
 struct revision_bump_promotion {
-    /* the standby's revision; it is higher than the source cluster's revision at time synced_ms */
-    uint64_t revision;
+    uint64_t revision; /* the standby's revision */
+    /*
+     * At least the source cluster's revision at time synced_ms. The standby's revision can be far
+     * higher, because a restore of the standby raises it.
+     */
+    uint64_t source_revision;
     uint64_t min_revision; /* value of `mirror promote --min-revision`, or 0 */
     uint64_t synced_ms;
     uint64_t wall_ms; /* the time of the promotion, at most MS_IMPORT_TIME_MS_MAX */
@@ -110,6 +114,14 @@ static inline void revision_bump_encode_record(raft_term last_term, uint64_t min
     ms_le_put_u64(dst, last_term);
     dst[REVISION_BUMP_OLD_RECORD_BYTES] = REVISION_BUMP_RECORD_FORMAT;
     ms_le_put_u64(dst + REVISION_BUMP_OLD_RECORD_BYTES + 1, min_revision);
+}
+
+/* Returns the minimum revision in a value of ENGINE_RECORD_RESTORED, or 0 if it has none. */
+static inline uint64_t revision_bump_record_min_revision(const uint8_t *value, size_t value_bytes)
+{
+    return value_bytes == REVISION_BUMP_RECORD_BYTES
+               ? ms_le_get_u64(value + REVISION_BUMP_OLD_RECORD_BYTES + 1)
+               : 0;
 }
 
 #endif

@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/be.h"
 #include "storaged/apply/private.h"
@@ -357,10 +358,15 @@ static void demote(struct apply_step *step, const struct ms_import_mirror *mirro
 static void promote(struct apply_step *step, const struct ms_import *import)
 {
     struct ms_standby *standby = &step->apply->standby;
-    const struct revision_bump_promotion promotion = {.revision = step->meta->revision,
-                                                      .min_revision = import->floor,
-                                                      .synced_ms = standby->synced_ms,
-                                                      .wall_ms = import->mirror.time_ms};
+    const uint64_t seen = MAX(standby->position.revision, standby->position.source_revision);
+    const struct revision_bump_promotion promotion = {
+        .revision = step->meta->revision,
+        /* A demoted cluster has not seen its source yet. Its own revision is the best estimate. */
+        .source_revision = seen != 0 ? seen : step->meta->revision,
+        .min_revision = import->floor,
+        .synced_ms = standby->synced_ms,
+        .wall_ms = import->mirror.time_ms,
+    };
 
     apply_import_raise(step, revision_bump_after_promotion(&promotion));
     standby->role = MS_STANDBY_PROMOTED;

@@ -138,10 +138,11 @@ Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_t
 {
     const uint64_t restored = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
     struct revision_bump_promotion promotion = {
-        .revision = FLOOR, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
+        .revision = FLOOR, .source_revision = FLOOR, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
 
     cr_assert_gt(revision_bump_after_promotion(&promotion), restored);
     promotion.revision = 2 * restored;
+    promotion.source_revision = promotion.revision;
     cr_assert_gt(revision_bump_after_promotion(&promotion),
                  promotion.revision + 1000 * REVISION_BUMP_PER_TERM);
     promotion.wall_ms = 0;
