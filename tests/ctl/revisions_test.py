@@ -11,12 +11,12 @@ class Revisions(MirrorCase):
     def put(self, key, value="v"):
         return int(self.raw("put", key, value))
 
-    def restore(self, *options, source=None):
+    def restore(self, *options, source=None, start=()):
         """Replaces self.node with a node that is restored from a file, or else from its data directory."""
         self.kill(self.node)
         peers = next(option for option in self.node.args if option.startswith("--cluster="))
         self.ctl("restore", source or os.path.dirname(self.node.socket), "--data-dir=restored", peers, *options)
-        self.node = self.restart(self.node, "--data-dir=restored", "--force-new-cluster=false")
+        self.node = self.restart(self.node, "--data-dir=restored", "--force-new-cluster=false", *start)
 
     def test_a_recovery_after_a_promotion_stays_below_a_later_restore(self):
         self.start_pair()
@@ -115,3 +115,28 @@ class Revisions(MirrorCase):
         _, revisions = self.restore_members("local", "two", 2)
         self.assertEqual(revisions[0], revisions[1])
         self.assertIn(f"revisions up to {revisions[0]}, which the old cluster may also have used", self.stderr)
+
+    def test_the_promotion_of_a_restored_standby_does_not_pass_the_clock(self):
+        self.start_pair()
+        self.at_source("put", "/k", "v")
+        self.once()
+        synced = revision_by_clock()
+        until(lambda: revision_by_clock() > synced + REVISIONS_PER_S // 2)
+        self.restore()
+        self.ctl("mirror", "promote")
+        self.assertLess(self.put("/k"), revision_by_clock())
+
+    def test_the_minimum_survives_a_second_restore_before_the_first_start(self):
+        minimum = revision_by_clock() + 10**12
+        self.node, = self.start_cluster(1)
+        self.put("/k")
+        self.ctl("backup", "file")
+        self.restore(f"--min-revision={minimum}", source="file", start=["--force-new-cluster"])
+        self.assertGreater(self.put("/k"), minimum)
+
+    def test_a_restore_into_a_mount_point(self):
+        self.node, = self.start_cluster(1)
+        self.put("/k")
+        os.makedirs(f"{self.dir}/restored/1/lost+found")
+        self.restore()
+        self.assertEqual(self.raw("get", "/k"), "v")

@@ -5,8 +5,8 @@
  * holds the same lock that a node would hold. The directory is renamed once it is complete and
  * durable. The offline helper (see offline.h) writes the storage files.
  *
- * With --node-dir or etcdutl's options, the target directory may already exist and may be a mount
- * point. If it exists, the files are built in a subdirectory of it and then moved up.
+ * A target directory that already exists may be a mount point. The files are then built in a
+ * subdirectory of it and moved up.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -143,7 +143,7 @@ static int name_directories(struct restore *restore, struct ms_err *err)
     if (!datadir_restore_path(node_dir, restore->work_dir)) {
         return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
     }
-    restore->is_inside = restore_config_is_flat(restore->arguments) && stat(node_dir, &st) == 0;
+    restore->is_inside = stat(node_dir, &st) == 0;
     if (restore->is_inside) {
         parent_bytes = (int)strlen(node_dir);
         (void)snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/" DATADIR_RESTORE_NAME,
@@ -349,9 +349,6 @@ static int rename_into_place(const struct restore *restore, struct ms_err *err)
         return move_all_up(restore, err);
     }
     if (rename(restore->work_dir, restore->config.node_dir) != 0) {
-        if (errno == ENOTEMPTY || errno == EEXIST) {
-            return check_empty(restore->config.node_dir, err);
-        }
         return ms_err_set(err, MS_EIO, errno, "cannot rename %s to %s", restore->work_dir,
                           restore->config.node_dir);
     }

@@ -20,7 +20,11 @@ static const struct {
 
 #define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
 
-bool restore_config_is_flat(const struct arguments *arguments)
+/*
+ * Returns true if the node's files go directly into the target directory, rather than into a
+ * subdirectory named after the member id.
+ */
+static bool has_flat_layout(const struct arguments *arguments)
 {
     return (arguments->given & (OPTION(NODE_DIR) | OPTION(NAME) | OPTION(INITIAL_CLUSTER) |
                                 OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN))) != 0;
@@ -29,7 +33,7 @@ bool restore_config_is_flat(const struct arguments *arguments)
 static int load_config(const struct arguments *arguments, struct ms_config *config,
                        struct ms_err *err)
 {
-    const bool is_flat = restore_config_is_flat(arguments);
+    const bool is_flat = has_flat_layout(arguments);
     const uint64_t with_urls =
         OPTION(ID) | OPTION(CLUSTER) | OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS);
     /*

@@ -13,12 +13,6 @@
 #include "supervisor/ctl/cli/arguments.h"
 
 /*
- * Returns true if the node's files go directly into the target directory, rather than into a
- * subdirectory named after the member id.
- */
-bool restore_config_is_flat(const struct arguments *arguments);
-
-/*
  * Parses the options as a node would, but ignores the environment. Leaves the cluster id of the
  * resulting membership unset. Returns MS_EUSAGE if the options are invalid.
  */
