@@ -4,6 +4,8 @@
  */
 #include "raftd/election.h"
 
+#include <sys/param.h>
+
 #include "common/clock.h"
 #include "raftd/conf/membership.h"
 
@@ -15,6 +17,9 @@
 
 /* Extra ticks that a voter waits, so that voters with a higher priority can retry first. */
 #define PREFERRED_RETRY_TICKS 2u
+
+/* Ticks that a voter gives the candidate it voted for, once the vote is on disk. */
+#define AFTER_VOTE_TICKS 2u
 
 static void schedule_early_campaign(struct election *election, uint64_t delay_ms,
                                     struct ms_instant now)
@@ -132,15 +137,22 @@ bool election_peer_down(struct election *election, const struct ms_conf_state *c
 }
 
 /*
- * Returns true if this node has voted for another node in an election that is still undecided. The
- * vote must first be written to disk, so a campaign of this node could overtake it. The candidate
- * would then lose the leadership that it had just won.
+ * A vote is sent only once it is on disk, but a pre-vote is sent at once. This node's campaign
+ * could therefore overtake its vote, and depose the candidate that the vote elects. The delay is
+ * short, so that a split vote is still resolved before the election timeout.
  */
-static bool awaits_other_candidate(const struct election *election)
+void election_defer_to_candidate(struct election *election, bool is_writing, struct ms_instant now)
 {
     const struct raft_basic_status *basic = election->basic;
 
-    return basic->term > election->known_term && basic->vote != 0 && basic->vote != basic->id;
+    if (basic->lead == 0 && basic->term > election->known_term && basic->vote != 0 &&
+        basic->vote != basic->id && (is_writing || basic->term != election->deferred_term)) {
+        const struct ms_instant from =
+            ms_clock_add_ms(now, AFTER_VOTE_TICKS * election->config->heartbeat_interval_ms);
+
+        election->deferred_term = basic->term;
+        election->early_from.ns = MAX(election->early_from.ns, from.ns);
+    }
 }
 
 /*
@@ -157,8 +169,7 @@ bool election_should_campaign(struct election *election, const struct entry_stor
     const struct raft_basic_status *basic = election->basic;
     const bool alone = basic->sole_voter && basic->state == RAFT_STATE_FOLLOWER;
     const bool early = election->early_due && now.ns >= election->early_from.ns &&
-                       now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE &&
-                       !awaits_other_candidate(election);
+                       now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE;
 
     if (!(alone || early) || !basic->is_voter || basic->lead != 0 ||
         now.ns < election->can_vote_at.ns ||

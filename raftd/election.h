@@ -41,6 +41,7 @@ struct election {
      * again.
      */
     bool early_due;
+    raft_term deferred_term; /* Last term in which a vote has postponed the early campaign. */
     /*
      * Earliest time at which this node is allowed to vote or campaign. A leader's lease may rely on
      * this node's promise not to vote before then.
@@ -86,6 +87,13 @@ void election_allow_retry(struct election *election);
  */
 bool election_peer_down(struct election *election, const struct ms_conf_state *conf, node_id peer,
                         struct ms_instant now);
+
+/*
+ * Postpones an early campaign if this node has just voted for another candidate. `is_writing` is
+ * true while a write to the Raft log, which may be that vote, is not yet durable. Call this before
+ * election_should_campaign().
+ */
+void election_defer_to_candidate(struct election *election, bool is_writing, struct ms_instant now);
 
 /*
  * Returns true if the caller must start a campaign now. A true result is recorded as a campaign

@@ -51,11 +51,34 @@ Test(election, a_slow_voter_does_not_compete_with_its_candidate)
     report_absent(cluster, 2, 1);
     report_absent(cluster, 3, 1);
     cluster_settle(cluster);
-    cluster_tick(cluster, 2);
+    cluster_tick(cluster, 4);
     cluster->stalled[3] = false;
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_leader(cluster), 2);
     cr_assert_eq(cluster_status(cluster, 2).term, term + 1, "one election must be enough");
+    cluster_destroy(cluster);
+}
+
+Test(election, voters_campaign_before_the_timeout_if_their_candidate_does_not_win)
+{
+    struct cluster *cluster = cluster_create(5);
+
+    cr_assert_eq(cluster_await_leader(cluster), 1);
+    cluster_tick(cluster, 3);
+    cluster_kill_store(cluster, 1);
+    cluster_kill_raftd(cluster, 1);
+    for (node_id id = 2; id <= 5; id++) {
+        cluster->stalled[id] = id != 2;
+        report_absent(cluster, id, 1);
+    }
+    cluster_settle(cluster);
+    cr_assert_eq(cluster_status(cluster, 2).role, MS_RAFT_CANDIDATE);
+    cluster_kill_store(cluster, 2);
+    cluster_kill_raftd(cluster, 2);
+    memset(cluster->stalled, 0, sizeof(cluster->stalled));
+    cluster_settle(cluster);
+    cluster_tick(cluster, 5);
+    cr_assert_neq(cluster_leader(cluster), 0);
     cluster_destroy(cluster);
 }
 
