@@ -77,7 +77,16 @@ uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *pro
                                 : REVISION_BUMP_LONG_PER_TERM;
     const uint64_t unknown_ms = promotion->wall_ms - MIN(promotion->wall_ms, promotion->synced_ms);
     const uint64_t by_clock = revision_bump_first_term(promotion->wall_ms, 0) * per_ms;
-    const uint64_t by_source = promotion->source_revision + unknown_ms * per_ms;
+    const uint64_t known = promotion->is_complete
+                               ? promotion->source_revision
+                               : MAX(promotion->source_revision, promotion->revision);
+    /*
+     * Without a complete copy, `known` can come from a restore or a promotion after synced_ms.
+     * Adding the time since synced_ms would then pass the clock, and a later restore would move the
+     * revision backward. That time is therefore added only if `known` has passed the clock already.
+     */
+    const uint64_t by_source =
+        promotion->is_complete || known > by_clock ? known + unknown_ms * per_ms : known;
     const uint64_t estimate = MIN(MAX(by_clock, by_source), MS_IMPORT_NUMBER_MAX);
 
     return MAX(estimate, MAX(promotion->revision, promotion->min_revision)) + 1;

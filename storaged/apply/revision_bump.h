@@ -85,12 +85,13 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
 
 struct revision_bump_promotion {
-    uint64_t revision; /* the standby's revision */
+    uint64_t revision;        /* the standby's revision */
+    uint64_t source_revision; /* the source's highest known revision, or 0 */
     /*
-     * At least the source cluster's revision at time synced_ms. The standby's revision can be far
-     * higher, because a restore of the standby raises it.
+     * True if the copy is complete. source_revision is then at least the source's revision at time
+     * synced_ms. Otherwise, synced_ms is only a time before source_revision was read.
      */
-    uint64_t source_revision;
+    bool is_complete;
     uint64_t min_revision; /* value of `mirror promote --min-revision`, or 0 */
     uint64_t synced_ms;
     uint64_t wall_ms; /* the time of the promotion, at most MS_IMPORT_TIME_MS_MAX */

@@ -358,11 +358,11 @@ static void demote(struct apply_step *step, const struct ms_import_mirror *mirro
 static void promote(struct apply_step *step, const struct ms_import *import)
 {
     struct ms_standby *standby = &step->apply->standby;
-    const uint64_t seen = MAX(standby->position.revision, standby->position.source_revision);
+    const struct ms_standby_position *position = &standby->position;
     const struct revision_bump_promotion promotion = {
         .revision = step->meta->revision,
-        /* A demoted cluster has not seen its source yet. Its own revision is the best estimate. */
-        .source_revision = seen != 0 ? seen : step->meta->revision,
+        .source_revision = MAX(position->revision, position->source_revision),
+        .is_complete = (position->flags & (MS_STANDBY_INCONSISTENT | MS_STANDBY_DEMOTED)) == 0,
         .min_revision = import->floor,
         .synced_ms = standby->synced_ms,
         .wall_ms = import->mirror.time_ms,

@@ -27,7 +27,7 @@
  *
  * Items follow the header, each preceded by a one-byte tag. All records come first, sorted by name,
  * then all keys in byte order, then all changes by revision, and finally the end item. An item may
- * span chunks.
+ * span chunks. As exceptions, a log suffix or the marker of a restore precedes the other records.
  *
  *   'R' record   0 1 name length, 1 4 value length, name, value
  *   'K' key      0 2 key length, 2 4 number of revisions, key, revisions; a key with more

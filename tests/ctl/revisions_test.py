@@ -1,6 +1,7 @@
 """Revisions across recoveries, imports, promotions and restores."""
 import os
 import pathlib
+import shutil
 import tempfile
 
 from fixture import free_ports, suspend, until
@@ -122,9 +123,15 @@ class Revisions(MirrorCase):
         self.once()
         synced = revision_by_clock()
         until(lambda: revision_by_clock() > synced + REVISIONS_PER_S // 2)
-        self.restore()
-        self.ctl("mirror", "promote")
-        self.assertLess(self.put("/k"), revision_by_clock())
+        self.ctl("backup", "file")
+        for is_demoted in False, True:
+            self.restore(source="file")
+            if is_demoted:
+                self.ctl("mirror", "demote", "--from", self.source.url)
+            self.ctl("mirror", "promote")
+            self.assertLess(self.put("/k"), revision_by_clock())
+            self.kill(self.node)
+            shutil.rmtree(f"{self.dir}/restored")
 
     def test_the_minimum_survives_a_second_restore_before_the_first_start(self):
         minimum = revision_by_clock() + 10**12

@@ -137,8 +137,11 @@ Test(apply_standby, staged_keys_appear_in_one_revision_or_never)
 Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_the_clock)
 {
     const uint64_t restored = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
-    struct revision_bump_promotion promotion = {
-        .revision = FLOOR, .source_revision = FLOOR, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
+    struct revision_bump_promotion promotion = {.revision = FLOOR,
+                                                .source_revision = FLOOR,
+                                                .is_complete = true,
+                                                .synced_ms = NOW_MS - 1000,
+                                                .wall_ms = NOW_MS};
 
     cr_assert_gt(revision_bump_after_promotion(&promotion), restored);
     promotion.revision = 2 * restored;
@@ -147,4 +150,18 @@ Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_t
                  promotion.revision + 1000 * REVISION_BUMP_PER_TERM);
     promotion.wall_ms = 0;
     cr_assert_gt(revision_bump_after_promotion(&promotion), promotion.revision);
+}
+
+Test(apply_standby, an_incomplete_copy_is_promoted_by_the_clock_unless_it_is_ahead)
+{
+    const uint64_t by_clock = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
+    struct revision_bump_promotion promotion = {
+        .revision = by_clock - 1, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
+
+    cr_assert_eq(revision_bump_after_promotion(&promotion), by_clock + 1);
+    promotion.source_revision = by_clock - 1;
+    cr_assert_eq(revision_bump_after_promotion(&promotion), by_clock + 1);
+    promotion.source_revision = by_clock + 1;
+    cr_assert_gt(revision_bump_after_promotion(&promotion),
+                 by_clock + 1000 * REVISION_BUMP_PER_TERM);
 }
