@@ -67,13 +67,14 @@ class Elections(EventsCase):
         self.ctl("put", "/a", "1")
 
     def leader(self):
-        """Returns the leader's id, the leader and the followers, once all members agree."""
+        """Returns the leader's id, the leader and the followers, once all members agree on the leader and the term."""
         leaders = set()
 
         def agree():
             leaders.clear()
-            leaders.update(self.json("-S", node.socket, "status")[0]["node"]["leader"] for node in self.nodes)
-            return len(leaders) == 1 and 0 not in leaders
+            states = [self.json("-S", node.socket, "status")[0]["node"] for node in self.nodes]
+            leaders.update(state["leader"] for state in states)
+            return len(leaders) == 1 and 0 not in leaders and len({state["term"] for state in states}) == 1
         until(agree)
         number = leaders.pop()
         return number, self.nodes[number - 1], self.nodes[:number - 1] + self.nodes[number:]
