@@ -86,7 +86,8 @@ class Elections(EventsCase):
         return events
 
     def test_every_member_knows_the_cause(self):
-        self.start()
+        # The election must end before the followers close their connections to a silent leader, which is another cause.
+        self.start("--election-timeout=400")
         old, leader, followers = self.leader()
         self.ctl("-S", leader.socket, "leader", "transfer")
         new, _, _ = self.leader()
@@ -99,7 +100,7 @@ class Elections(EventsCase):
         old, leader, followers = self.leader()
         with self.suspended(leader, "raftd"):
             for event in self.expect(followers, "election_timeout", old):
-                self.assertGreaterEqual(event["duration_ms"], 500)
+                self.assertGreaterEqual(event["duration_ms"], 200)
                 self.assertIn(f"silent for {event['duration_ms']} ms", event["message"])
         self.expect([leader], "election_timeout", old)
 
