@@ -187,9 +187,17 @@ void election_give_guarantee(struct election *election, struct ms_instant until)
 }
 
 bool election_may_vote(const struct election *election, const struct raft_message *message,
-                       struct ms_instant now)
+                       bool is_writing, struct ms_instant now)
 {
     if (admission_elections_disabled(election->admission, now)) {
+        return false;
+    }
+    /*
+     * A candidate may need only its own vote to win, and that vote counts once it is on disk.
+     * Granting a pre-vote in the meantime would end its leadership as soon as it began.
+     */
+    if (message->type == RAFT_MSG_PRE_VOTE && is_writing &&
+        election->basic->state == RAFT_STATE_CANDIDATE) {
         return false;
     }
     /*

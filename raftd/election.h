@@ -110,9 +110,9 @@ void election_give_guarantee(struct election *election, struct ms_instant until)
 
 /*
  * Returns true if the caller is allowed to pass this MsgVote, MsgPreVote or MsgTimeoutNow to the
- * Raft core.
+ * Raft core. `is_writing` is true while a write to the Raft log is not yet durable.
  */
 bool election_may_vote(const struct election *election, const struct raft_message *message,
-                       struct ms_instant now);
+                       bool is_writing, struct ms_instant now);
 
 #endif

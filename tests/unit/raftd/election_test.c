@@ -39,24 +39,34 @@ Test(election, absent_leader_is_replaced_without_timeout)
     cluster_destroy(cluster);
 }
 
-/* Node 3's turn to campaign comes while it is still writing its vote for node 2 to disk. */
-Test(election, a_slow_voter_does_not_compete_with_its_candidate)
+/* Node 3's turn to campaign comes while node `slow` is still writing its vote for node 2. */
+static void assert_one_election_with_slow_disk(node_id slow)
 {
     struct cluster *cluster = create_with_leader_1(MS_READ_SAFE);
     const raft_term term = cluster_status(cluster, 1).term;
 
     cluster_kill_store(cluster, 1);
     cluster_kill_raftd(cluster, 1);
-    cluster->stalled[3] = true;
+    cluster->stalled[slow] = true;
     report_absent(cluster, 2, 1);
     report_absent(cluster, 3, 1);
     cluster_settle(cluster);
     cluster_tick(cluster, 4);
-    cluster->stalled[3] = false;
+    cluster->stalled[slow] = false;
     cluster_tick(cluster, 1);
     cr_assert_eq(cluster_leader(cluster), 2);
     cr_assert_eq(cluster_status(cluster, 2).term, term + 1, "one election must be enough");
     cluster_destroy(cluster);
+}
+
+Test(election, a_slow_voter_does_not_compete_with_its_candidate)
+{
+    assert_one_election_with_slow_disk(3);
+}
+
+Test(election, a_slow_candidate_is_not_overtaken_by_its_voter)
+{
+    assert_one_election_with_slow_disk(2);
 }
 
 Test(election, voters_campaign_before_the_timeout_if_their_candidate_does_not_win)
