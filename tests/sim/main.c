@@ -56,6 +56,8 @@ static const uint64_t regressions[] = {
     178946790131492,
     /* A leader with a slow clock waits for the longest backoff before it transfers leadership. */
     250380384988696,
+    /* The faults end during a joint configuration, in which priorities do not move leadership. */
+    64338300528191,
 };
 
 struct arguments {

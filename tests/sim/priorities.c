@@ -83,7 +83,13 @@ bool priorities_is_preferred(const struct sim *sim, const struct sim_node *leade
     struct raft_status status;
 
     raft_status(leader->raft, &status);
-    for (size_t i = 0; i < status.conf.voters.count; i++) {
+    /*
+     * The policy chooses no leader during a joint configuration. One that is not left automatically
+     * remains if the faults end before a client asks to leave it.
+     */
+    const bool stays_joint = status.conf.voters_outgoing.count > 0 && !status.conf.auto_leave;
+
+    for (size_t i = 0; i < status.conf.voters.count && !stays_joint; i++) {
         if (sim->priorities[status.conf.voters.ids[i] - 1] > sim->priorities[leader->id - 1]) {
             return false;
         }
