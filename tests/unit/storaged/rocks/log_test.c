@@ -1,10 +1,13 @@
 /*
- * Tests specific to the RocksDB log store: torn writes, corruption, missing files and a full disk.
+ * Tests specific to the RocksDB log store: torn writes, corruption, missing files, a full disk and
+ * reads during a write.
  */
 #include <poll.h>
 #include <sys/wait.h>
 
+#include "storaged/rocks/library.h"
 #include "storaged/rocks/log.h"
+#include "storaged/rocks/log_private.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/store_fixture.h"
 
@@ -291,6 +294,69 @@ Test(rocks_log, configurations_are_removed_with_their_entries)
         log_store_destroy(store);
         cr_assert_eq(open_log(path, 0, &store, NULL), MS_OK);
     }
+    log_store_destroy(store);
+    fixture_remove_dir(path);
+}
+
+/* ---- reads during a write ------------------------------------------------------------------ */
+
+static struct {
+    struct log_store *store;
+    __typeof__(&rocksdb_write) write; /* RocksDB's own function. */
+    struct log_state before;
+    unsigned calls;
+} intercepted;
+
+/*
+ * Replaces rocksdb_write(), to read the log at a moment when another thread could: RocksDB has
+ * applied the write, but the log store has not yet updated its state.
+ */
+static void write_and_read(rocksdb_t *db, const rocksdb_writeoptions_t *options,
+                           rocksdb_writebatch_t *batch, char **error)
+{
+    struct log_state state;
+    raft_term term = 0;
+
+    intercepted.write(db, options, batch, error);
+    log_store_state(intercepted.store, &state);
+    cr_assert_eq(state.truncations, intercepted.before.truncations);
+    cr_assert_eq(log_store_term(intercepted.store, state.last_index, &term, NULL), MS_OK);
+    cr_assert_eq(term, intercepted.before.last_term);
+    intercepted.calls++;
+}
+
+Test(rocks_log, reads_see_a_truncation_only_after_the_state_reports_it)
+{
+    const struct log_store_install install = {.index = 50,
+                                              .term = 3,
+                                              .hard_state = {.term = 3, .commit = 50},
+                                              .conf = (const uint8_t *)"far",
+                                              .conf_bytes = 3};
+    char path[FIXTURE_PATH_BYTES];
+    struct rocks_library *library;
+    struct log_store *store;
+    raft_term term = 0;
+
+    fixture_make_dir(path);
+    cr_assert_eq(open_log(path, 0, &store, NULL), MS_OK);
+    cr_assert_eq(fixture_put(store, 1, 1, "old"), MS_OK);
+    cr_assert_eq(fixture_sync(store, NULL), MS_OK);
+    library = &((struct rocks_log *)store)->db->lib;
+    intercepted.store = store;
+    intercepted.write = library->write;
+    library->write = write_and_read;
+
+    log_store_state(store, &intercepted.before);
+    cr_assert_eq(fixture_put(store, 1, 2, "new"), MS_OK);
+    cr_assert_eq(fixture_sync(store, NULL), MS_OK);
+    cr_assert_eq(log_store_term(store, 1, &term, NULL), MS_OK);
+    cr_assert_eq(term, 2);
+
+    log_store_state(store, &intercepted.before);
+    cr_assert_eq(log_store_install(store, &install, NULL), MS_OK);
+    cr_assert_eq(log_store_term(store, 1, &term, NULL), MS_ECOMPACTED);
+
+    cr_assert_eq(intercepted.calls, 2);
     log_store_destroy(store);
     fixture_remove_dir(path);
 }
