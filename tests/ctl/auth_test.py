@@ -7,7 +7,7 @@ import signal
 import subprocess
 import termios
 
-from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process, until
+from fixture import CTL, FAILED, NOT_FOUND, TIMEOUT_S, USAGE, NodeCase, Process
 
 ROOT = "--user=root:rootpw"
 
@@ -16,7 +16,7 @@ class Auth(NodeCase):
     def start_cluster(self, size):
         """Starts a cluster, and waits for the cluster version that users and roles require."""
         nodes = super().start_cluster(size)
-        until(lambda: self.json("-S", nodes[0].socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, nodes[0].socket)
         return nodes
 
     def run_lines(self, *lines):

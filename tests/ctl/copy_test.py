@@ -2,7 +2,7 @@
 import os
 import signal
 
-from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd, suspend, until
+from fixture import CONDITION, CTL, FAILED, TIMEOUT_S, USAGE, NodeCase, as_export, needs_etcd, suspend
 from proxy import proxy
 
 
@@ -14,7 +14,7 @@ class Copies(NodeCase):
     def start_target(self):
         """Starts another node, and waits for the cluster version that `import --from` requires."""
         target, = self.start_cluster(1)
-        until(lambda: self.json("-S", target.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, target.socket)
         return target
 
     def await_equal(self, mirror, revision):

@@ -123,6 +123,11 @@ class Case(unittest.TestCase):
         self.env["METASTORE_ENDPOINTS"] = ",".join(node.url for node in nodes)
         return nodes
 
+    def wait_for_cluster_version(self, version, *admin_sockets):
+        """Waits until the node at each admin socket reports a cluster version of at least `version`."""
+        until(lambda: all(self.json("-S", path, "status")[0]["node"]["cluster_version"] >= version
+                          for path in admin_sockets))
+
     def start_etcd(self, *options, scheme="http"):
         url, peer = (f"{scheme}://127.0.0.1:{port}" for scheme, port in zip([scheme, "http"], free_ports(2)))
         self.start_server("etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
@@ -213,7 +218,7 @@ class ApiCase(Case):
         return json.loads(self.admin("--json", "status"))
 
     def wait_until_users_are_supported(self):
-        until(lambda: self.status()["node"]["cluster_version"] >= 2)
+        self.wait_for_cluster_version(2, self.node.socket)
 
     def enable(self):
         self.wait_until_users_are_supported()

@@ -5,7 +5,7 @@ import re
 import shlex
 import unittest
 
-from fixture import CTL, NODE, Case, free_ports, needs_etcd, until
+from fixture import CTL, NODE, Case, free_ports, needs_etcd
 
 GUIDE = pathlib.Path(__file__).parents[2] / "deploy/docs/authentication.md"
 # The guide is tested up to this heading.
@@ -26,7 +26,7 @@ class Guide(Case):
         node = self.start_server(NODE, f"--port={self.port}", f"--cluster=http://127.0.0.1:{self.peer_port}",
                                  f"--memory-dir={self.dir}", "--memory-limit=512M", *options)
         socket, = pathlib.Path(self.dir).glob("*/1/admin.sock")
-        until(lambda: self.json("-S", socket, "status")[0]["node"]["cluster_version"] >= 2)
+        self.wait_for_cluster_version(2, socket)
         return node
 
     def run_transcript(self, transcript):

@@ -9,7 +9,7 @@ class Migration(NodeCase):
     def start_cluster(self, size, *options):
         """Also waits for the cluster version that imports and users require."""
         nodes = super().start_cluster(size, *options)
-        until(lambda: all(self.json("-S", node.socket, "status")[0]["node"]["cluster_version"] > 1 for node in nodes))
+        self.wait_for_cluster_version(2, *(node.socket for node in nodes))
         return nodes
 
     def follow(self, *args):

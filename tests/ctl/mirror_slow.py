@@ -62,7 +62,7 @@ class Interruptions(MirrorCase):
 
     def test_an_invalid_token_does_not_stop_the_copying_of_users(self):
         self.start_pair()
-        until(lambda: self.json("-S", self.source.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, self.source.socket)
         self.at_source("user", "add", "alice:a")
         self.follow_after_error(USERS_CALL, grpc_error(16, "etcdserver: invalid auth token"))
         self.assertEqual(self.raw("user", "list"), "alice")
@@ -395,7 +395,7 @@ class Behavior(MirrorCase):
 
     def test_users_and_roles_follow_the_source(self):
         self.start_pair()
-        until(lambda: self.json("-S", self.source.socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, self.source.socket)
         for line in ("put /app/k v", "user add root:r", "user add mirror:m", "user grant-role mirror root",
                      "user add alice:a", "user add gone:g", "role add app", "user grant-role alice app",
                      "role grant-permission app read /app/ --prefix", "role grant-permission app read /old",

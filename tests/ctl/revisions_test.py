@@ -46,7 +46,7 @@ class Revisions(MirrorCase):
         self.source = self.restart(self.source, "--force-new-cluster")
         at_source = int(self.at_source("put", "/k", "w"))
         self.ctl("backup", "early")
-        until(lambda: self.status()["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, self.node.socket)
         self.ctl("import", "--from", self.source.url, "--once")
         imported = self.put("/0")
         self.assertGreater(imported, at_source)

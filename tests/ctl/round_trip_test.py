@@ -243,7 +243,7 @@ class RoundTrip(SnapshotCase):
     def test_argon2id_passwords_are_reported_and_stay_required(self):
         metastore = self.start_metastore()
         admin_socket = f"{metastore.directory}/1/admin.sock"
-        until(lambda: self.json("-S", admin_socket, "status")[0]["node"]["cluster_version"] > 1)
+        self.wait_for_cluster_version(2, admin_socket)
         metastore.call("auth/user/add", name="alice", password=PASSWORDS["alice"])
         metastore.call("auth/user/add", name="root", hashedPassword=b64(ROOT_BCRYPT_HASH))
         metastore.call("auth/role/add", name="root")

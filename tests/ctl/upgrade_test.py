@@ -4,7 +4,7 @@ import pathlib
 import signal
 import unittest
 
-from fixture import FAILED, NODE, Case, free_ports, until
+from fixture import FAILED, NODE, Case, free_ports
 
 DATA = pathlib.Path(__file__).resolve().parent.parent / "data" / "version1"
 # The same program, limited to cluster version 1.
@@ -55,7 +55,7 @@ class Upgrade(Case):
         node = self.start(NODE, f"--config={settings}", *options)
         settings.write_text("")
         node.send_signal(signal.SIGHUP)
-        until(lambda: self.version() > 1)
+        self.wait_for_cluster_version(2, SOCKET)
         self.ctl("-S", SOCKET, "backup", "new.snap")
         self.assertEqual(node.stop(), 0)
 
@@ -78,4 +78,4 @@ class Upgrade(Case):
     def test_backup(self):
         self.ctl("restore", "--data-dir=data", self.cluster, DATA / "backup.snap")
         self.start(NODE)
-        until(lambda: self.version() > 1)
+        self.wait_for_cluster_version(2, SOCKET)
