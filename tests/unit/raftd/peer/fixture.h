@@ -7,6 +7,7 @@
 
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -231,6 +232,19 @@ static inline int fixture_listen(uint16_t *port)
     cr_assert_eq(listen(fd, 64), 0);
     cr_assert_eq(getsockname(fd, (struct sockaddr *)&address, &len_bytes), 0);
     *port = ntohs(address.sin_port);
+    return fd;
+}
+
+/* Connects to a loopback port. Returns a non-blocking socket, which the caller must close. */
+static inline int fixture_dial(uint16_t port)
+{
+    const struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    cr_assert_geq(fd, 0);
+    cr_assert_eq(connect(fd, (const struct sockaddr *)&address, sizeof(address)), 0);
+    cr_assert_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
     return fd;
 }
 

@@ -4,26 +4,14 @@
 #include "tests/unit/raftd/peer/fixture.h"
 
 #include <errno.h>
-#include <fcntl.h>
 
 #include "common/le.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/handshake_codec.h"
 #include "tests/seed.h"
+#include "tests/unit/raftd/peer/wiretap_fixture.h"
 
 /* ---- raw socket client ---- */
-
-static int raw_client_connect(uint16_t port)
-{
-    const struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-    cr_assert_geq(fd, 0);
-    cr_assert_eq(connect(fd, (const struct sockaddr *)&address, sizeof(address)), 0);
-    cr_assert_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
-    return fd;
-}
 
 static void raw_client_send(int fd, const void *data, size_t len_bytes)
 {
@@ -99,7 +87,7 @@ static void check_unharmed(struct network *network)
 static void check_protocol_error(bool has_key, const void *data, size_t len_bytes)
 {
     struct network *network = network_create(has_key, 2);
-    int fd = raw_client_connect(network_node(network, 1)->port);
+    int fd = fixture_dial(network_node(network, 1)->port);
 
     raw_client_send(fd, data, len_bytes);
     network_until(network, raw_client_is_closed(fd));
@@ -127,7 +115,7 @@ Test(peers_untrusted, random_bytes_close_the_connection)
     struct network *network = network_create(true, 2);
 
     for (unsigned round = 0; round < 50; round++) {
-        int fd = raw_client_connect(network_node(network, 1)->port);
+        int fd = fixture_dial(network_node(network, 1)->port);
         uint8_t bytes[200];
 
         for (size_t i = 0; i < sizeof(bytes); i++) {
@@ -166,7 +154,7 @@ Test(peers_untrusted, unexpected_frame_closes_the_connection)
 
     for (size_t i = 0; i < sizeof(types); i++) {
         struct network *network = network_create(false, 2);
-        int fd = raw_client_connect(network_node(network, 1)->port);
+        int fd = fixture_dial(network_node(network, 1)->port);
 
         raw_client_send_preamble(fd);
         raw_client_send_header(fd, types[i], 0);
@@ -188,7 +176,7 @@ static void check_oversized(enum peer_channel channel, uint8_t type, uint32_t le
     int fd;
 
     network_start(network, 1);
-    fd = raw_client_connect(one->port);
+    fd = fixture_dial(one->port);
     raw_client_pose_as(fd, 2, channel);
     raw_client_send_header(fd, type, len_bytes);
     network_until(network, raw_client_is_closed(fd));
@@ -226,7 +214,7 @@ Test(peers_untrusted, forged_sender_closes_the_connection)
     int fd;
 
     network_start(network, 1);
-    fd = raw_client_connect(one->port);
+    fd = fixture_dial(one->port);
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     message[8] = 2;
     raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
@@ -250,7 +238,7 @@ Test(peers_untrusted, a_truncated_message_is_dropped)
     int fd;
 
     network_start(network, 1);
-    fd = raw_client_connect(one->port);
+    fd = fixture_dial(one->port);
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     message[8] = 2;
     raw_client_send_header(fd, PEER_FRAME_MESSAGE, sizeof(message));
@@ -267,7 +255,7 @@ Test(peers_untrusted, a_truncated_message_is_dropped)
 Test(peers_untrusted, handshake_times_out)
 {
     struct network *network = network_create(true, 2);
-    int fd = raw_client_connect(network_node(network, 1)->port);
+    int fd = fixture_dial(network_node(network, 1)->port);
 
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 1).connections_rejected, 1);
@@ -283,7 +271,7 @@ Test(peers_untrusted, idle_connection_times_out)
     int fd;
 
     network_start(network, 1);
-    fd = raw_client_connect(one->port);
+    fd = fixture_dial(one->port);
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->validated[2] == 1);
     network_until(network, raw_client_is_closed(fd));
@@ -301,7 +289,7 @@ Test(peers_untrusted, peer_that_pings_without_reading_is_disconnected)
     int fd;
 
     network_start(network, 1);
-    fd = raw_client_connect(one->port);
+    fd = fixture_dial(one->port);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
     raw_client_pose_as(fd, 2, PEER_CHANNEL_MESSAGES);
     for (size_t i = 0; i < sizeof(pings); i += PEER_FRAME_HEADER_BYTES) {
@@ -331,7 +319,7 @@ Test(peers_untrusted, connection_flood_does_not_lock_out_members)
     network_start(network, 1);
     network_start(network, 2);
     for (size_t i = 0; i < CROWD; i++) {
-        fds[i] = raw_client_connect(network_node(network, 1)->port);
+        fds[i] = fixture_dial(network_node(network, 1)->port);
         (void)uv_run(&network->loop, UV_RUN_NOWAIT);
     }
     cr_assert_geq(stats_of(network, 1).connections_rejected, CROWD / 2,
@@ -358,10 +346,10 @@ Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
     int second;
 
     network_start(network, 1);
-    first = raw_client_connect(one->port);
+    first = fixture_dial(one->port);
     raw_client_pose_as(first, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->validated[2] == 1);
-    second = raw_client_connect(one->port);
+    second = fixture_dial(one->port);
     raw_client_pose_as(second, 2, PEER_CHANNEL_MESSAGES);
     network_until(network, one->validated[2] == 2);
     network_until(network, raw_client_is_closed(first));
@@ -372,170 +360,6 @@ Test(peers_untrusted, a_second_connection_of_a_peer_replaces_the_first)
 }
 
 /* ---- man in the middle ---- */
-
-#define WIRE_BYTES_MAX 65536
-
-/* A proxy between nodes 1 and 2 that records traffic and can corrupt or delay it. */
-struct wiretap {
-    uv_poll_t listener;
-    /*
-     * Index 0 polls the connection from node 1, which dials. Index 1 polls the connection to node
-     * 2.
-     */
-    uv_poll_t sides[2];
-    int listen_fd;
-    int fds[2];
-    uint16_t port;
-    uint16_t target_port;
-    uint8_t recorded[WIRE_BYTES_MAX]; /* Bytes received from the dialing side. */
-    size_t recorded_bytes;
-    uint64_t pause_ms; /* Delay between chunks from the dialing side, or 0 for none. */
-    uv_timer_t pause;
-    size_t flip_at; /* Offset of the byte to corrupt, or SIZE_MAX for none. */
-    bool open;
-    unsigned closing;        /* Number of `sides` that libuv has not finished closing. */
-    struct wiretap *entries; /* Forwards the second connection, for log entries. Owned. */
-};
-
-static void wiretap_on_closed(uv_handle_t *handle)
-{
-    struct wiretap *tap = handle->data;
-
-    tap->closing--;
-}
-
-static void wiretap_disconnect(struct wiretap *tap)
-{
-    for (size_t i = 0; tap->open && i < 2; i++) {
-        (void)uv_poll_stop(&tap->sides[i]);
-        uv_close((uv_handle_t *)&tap->sides[i], wiretap_on_closed);
-        tap->closing++;
-        (void)close(tap->fds[i]);
-    }
-    tap->open = false;
-}
-
-static void wiretap_disconnect_both(struct wiretap *tap)
-{
-    wiretap_disconnect(tap);
-    wiretap_disconnect(tap->entries);
-}
-
-static void wiretap_on_bytes(uv_poll_t *handle, int status, int events);
-
-static void wiretap_on_pause(uv_timer_t *timer)
-{
-    struct wiretap *tap = timer->data;
-
-    if (tap->open) {
-        (void)uv_poll_start(&tap->sides[0], UV_READABLE, wiretap_on_bytes);
-    }
-}
-
-static void wiretap_on_bytes(uv_poll_t *handle, int status, int events)
-{
-    struct wiretap *tap = handle->data;
-    size_t side = handle == &tap->sides[0] ? 0 : 1;
-    uint8_t bytes[4096];
-    ssize_t got = recv(tap->fds[side], bytes, sizeof(bytes), 0);
-
-    (void)status;
-    (void)events;
-    if (got < 0 && errno == EAGAIN) {
-        return;
-    }
-    if (got <= 0) {
-        wiretap_disconnect(tap);
-        return;
-    }
-    if (side == 0 && tap->pause_ms > 0) {
-        (void)uv_poll_stop(handle);
-        (void)uv_timer_start(&tap->pause, wiretap_on_pause, tap->pause_ms, 0);
-    } else if (side == 0) {
-        cr_assert_leq(tap->recorded_bytes + (size_t)got, (size_t)WIRE_BYTES_MAX);
-        memcpy(tap->recorded + tap->recorded_bytes, bytes, (size_t)got);
-        if (tap->flip_at >= tap->recorded_bytes &&
-            tap->flip_at < tap->recorded_bytes + (size_t)got) {
-            bytes[tap->flip_at - tap->recorded_bytes] ^= 1;
-        }
-        tap->recorded_bytes += (size_t)got;
-    }
-    if (send(tap->fds[1 - side], bytes, (size_t)got, MSG_NOSIGNAL) != got) {
-        wiretap_disconnect(tap);
-    }
-}
-
-static void wiretap_on_accept(uv_poll_t *handle, int status, int events)
-{
-    struct wiretap *first = handle->data;
-    struct wiretap *tap = first->open ? first->entries : first;
-    int fd;
-
-    (void)status;
-    (void)events;
-    if (tap->closing > 0) {
-        return; /* The handles cannot be reused yet. The next poll reports the connection again. */
-    }
-    fd = accept4(first->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-    if (fd < 0 || tap->open || first->target_port == 0) {
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return;
-    }
-    tap->open = true;
-    tap->recorded_bytes = 0;
-    tap->fds[0] = fd;
-    tap->fds[1] = raw_client_connect(first->target_port);
-    for (size_t i = 0; i < 2; i++) {
-        cr_assert_eq(uv_poll_init(handle->loop, &tap->sides[i], tap->fds[i]), 0);
-        tap->sides[i].data = tap;
-        cr_assert_eq(uv_poll_start(&tap->sides[i], UV_READABLE, wiretap_on_bytes), 0);
-    }
-}
-
-/* Creates two nodes with a cluster key. Node 1 reaches node 2 only through the proxy. */
-static struct network *wiretap_create(struct wiretap *tap)
-{
-    struct network *network = network_create_idle(true);
-
-    *tap = (struct wiretap){.flip_at = SIZE_MAX};
-    tap->listen_fd = fixture_listen(&tap->port);
-    cr_assert_eq(uv_poll_init(&network->loop, &tap->listener, tap->listen_fd), 0);
-    tap->listener.data = tap;
-    cr_assert_eq(uv_poll_start(&tap->listener, UV_READABLE, wiretap_on_accept), 0);
-    cr_assert_eq(uv_timer_init(&network->loop, &tap->pause), 0);
-    tap->pause.data = tap;
-    tap->entries = calloc(1, sizeof(*tap->entries));
-    cr_assert_not_null(tap->entries);
-    tap->entries->flip_at = SIZE_MAX;
-    cr_assert_eq(uv_timer_init(&network->loop, &tap->entries->pause), 0);
-    tap->entries->pause.data = tap->entries;
-    network_start(network, 1);
-    network_start(network, 2);
-    tap->target_port = network_node(network, 2)->port;
-    return network;
-}
-
-static void wiretap_begin(struct wiretap *tap, struct network *network)
-{
-    struct peers_member member = {.id = 2};
-    struct ms_err err;
-
-    (void)snprintf(member.url, sizeof(member.url), "http://127.0.0.1:%u", tap->port);
-    cr_assert_eq(peers_set_members(network_node(network, 1)->peers, &member, 1, &err), MS_OK);
-}
-
-static void wiretap_destroy(struct wiretap *tap, struct network *network)
-{
-    wiretap_disconnect_both(tap);
-    uv_close((uv_handle_t *)&tap->listener, NULL);
-    uv_close((uv_handle_t *)&tap->entries->pause, NULL);
-    uv_close((uv_handle_t *)&tap->pause, NULL);
-    (void)close(tap->listen_fd);
-    network_destroy(network);
-    free(tap->entries);
-}
 
 Test(peers_untrusted, recorded_connection_cannot_be_replayed)
 {
@@ -551,7 +375,7 @@ Test(peers_untrusted, recorded_connection_cannot_be_replayed)
     peers_flush(one->peers);
     network_until(network, two->message_count == 1 && two->validated[1] == 2);
 
-    fd = raw_client_connect(two->port);
+    fd = fixture_dial(two->port);
     raw_client_send(fd, tap.recorded, tap.recorded_bytes);
     network_until(network, raw_client_is_closed(fd));
     cr_assert_eq(stats_of(network, 2).connections_rejected, 1);
