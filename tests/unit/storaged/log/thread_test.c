@@ -5,6 +5,7 @@
 
 #include <criterion/criterion.h>
 
+#include "common/ipc/ring.h"
 #include "storaged/log/thread.h"
 #include "storaged/wal/wal.h"
 #include "tests/timeouts.h"
@@ -318,8 +319,12 @@ Test(log_thread, a_full_disk_is_reported_and_no_accepted_entry_is_lost)
             ms_link_flush(&f.raftd);
         }
     }
-    cr_assert_eq(link_fixture_append(&f.raftd, sent + 1, sent * 50 + 1, 50), MS_OK);
-    sent++;
+    /* One more append must wait for disk space. If the ring is full, several are waiting already.
+     */
+    if (link_fixture_append(&f.raftd, sent + 1, sent * 50 + 1, 50) == MS_OK) {
+        sent++;
+    }
+    cr_assert_gt(sent, durable);
     collect(&f, &events);
     cr_assert(events.space_changed && events.full);
     cr_assert_eq(events.full_reason.status, MS_ENOSPC, "%s", events.full_reason.text);
@@ -483,5 +488,37 @@ Test(log_thread, dropping_a_link_is_reported_once_it_is_drained)
         collect(&f, &events);
     } while (events.dropped == 0);
     cr_assert_eq(events.dropped, number);
+    fixture_fini(&f);
+}
+
+/*
+ * The thread must take the request before it reads the message. This is the case if the message
+ * arrives without a wakeup while the thread sleeps, so the test repeats until that has happened.
+ */
+Test(log_thread, dropping_a_link_is_reported_if_its_last_message_is_invalid, .timeout = 60)
+{
+    const struct ms_log_append wrong_sequence = {.seq = 2};
+    struct thread_fixture f;
+    bool was_asleep = false;
+
+    fixture_init(&f);
+    for (useconds_t delay_us = 1000; !was_asleep; delay_us *= 2) {
+        struct ms_log_state state;
+        struct log_thread_events events;
+        bool protocol_error = false;
+        uint64_t number;
+
+        connect_raftd(&f, &state);
+        (void)usleep(delay_us);
+        cr_assert_eq(ms_link_send(&f.raftd, MS_IPC_LOG_APPEND, &wrong_sequence), MS_OK);
+        was_asleep = ms_ring_consumer_sleeps(&f.raftd.out);
+        number = log_thread_drop_link(f.thread);
+        do {
+            collect(&f, &events);
+            protocol_error = protocol_error || events.protocol_error;
+        } while (events.dropped == 0);
+        cr_assert_eq(events.dropped, number);
+        cr_assert(protocol_error);
+    }
     fixture_fini(&f);
 }
