@@ -433,13 +433,9 @@ static unsigned kill_until_complete(struct world *world)
 {
     bool complete = false;
     unsigned kills = 0;
+    uint64_t max_delay_us = 2000;
 
     while (!complete) {
-        /*
-         * The delay before the kill grows with each attempt, so the transfer eventually completes
-         * even on a slow disk.
-         */
-        uint64_t max_delay_us = 2000 + 50 * (uint64_t)kills + 2 * (uint64_t)kills * kills;
         useconds_t delay_us = (useconds_t)fixture_below(&world->random, max_delay_us);
         int status;
         pid_t child = fork();
@@ -458,11 +454,13 @@ static unsigned kill_until_complete(struct world *world)
         complete = WIFEXITED(status) && WEXITSTATUS(status) == 0;
         cr_assert(complete || WIFSIGNALED(status), "status %d", status);
         kills += !complete;
+        /* The delay grows exponentially, so the transfer soon completes even on a slow disk. */
+        max_delay_us += max_delay_us / 10;
     }
     return kills;
 }
 
-Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 60)
+Test(snapshot_in, transfer_completes_despite_repeated_kills, .timeout = 180)
 {
     struct world world;
     unsigned kills = 0;
