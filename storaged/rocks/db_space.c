@@ -51,18 +51,28 @@ void rocks_drop_files(struct rocks *db, size_t cf, const uint8_t *first, size_t 
     (void)rocks_library_result(db, "cannot delete files", text, NULL);
 }
 
+/* Compacts one column family. Returns false if the manual compaction must end instead. */
+static bool compact_column_family(struct rocks *db, const struct rocks_key *last)
+{
+    if (atomic_load(&db->compactor.cancel) ||
+        (db->prepare_flush != NULL && db->prepare_flush(db->prepare_flush_ctx) != MS_OK)) {
+        return false;
+    }
+    rocks_library_compact(db, last);
+    return true;
+}
+
 static void run_manual_compaction(void *ctx)
 {
     struct rocks *db = ctx;
+    struct rocks_key whole = {.cf = 0};
 
     if (!db->compacts_all) {
-        rocks_library_compact(db, &db->compact_last);
+        (void)compact_column_family(db, &db->compact_last);
         return;
     }
-    for (size_t i = 0; i < db->cf_count && !atomic_load(&db->compactor.cancel); i++) {
-        const struct rocks_key whole = {.cf = i};
-
-        rocks_library_compact(db, &whole);
+    while (whole.cf < db->cf_count && compact_column_family(db, &whole)) {
+        whole.cf++;
     }
 }
 
@@ -71,7 +81,8 @@ bool rocks_manual_compaction_running(struct rocks *db)
     return db->compactor.busy && !ms_work_thread_collect(&db->compactor);
 }
 
-bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *last)
+bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *last,
+                                   int (*prepare_flush)(void *ctx), void *ctx)
 {
     struct ms_work_thread *compactor = &db->compactor;
 
@@ -82,6 +93,8 @@ bool rocks_manual_compaction_start(struct rocks *db, const struct rocks_key *las
     if (rocks_manual_compaction_running(db)) {
         return false;
     }
+    db->prepare_flush = prepare_flush;
+    db->prepare_flush_ctx = ctx;
     db->compacts_all = last == NULL;
     if (last != NULL) {
         db->compact_last = *last;

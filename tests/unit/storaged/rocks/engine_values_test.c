@@ -309,3 +309,31 @@ Test(rocks_values, a_background_flush_includes_every_column_family)
     (void)fixture_apply(store.engine, store.apply, &put);
     cr_assert_eq(count_column_families(unflushed), ROCKS_LAYOUT_CF_COUNT);
 }
+
+static __typeof__(&rocksdb_compact_range_cf_opt) compact_range; /* RocksDB's own function. */
+static size_t complete_flushes;
+
+/* Replaces RocksDB's function, to count the flushes that find data in every column family. */
+static void count_and_compact(rocksdb_t *db, rocksdb_column_family_handle_t *cf,
+                              rocksdb_compactoptions_t *options, const char *first,
+                              size_t first_bytes, const char *last, size_t last_bytes)
+{
+    complete_flushes +=
+        count_column_families("rocksdb.num-entries-active-mem-table") == ROCKS_LAYOUT_CF_COUNT;
+    compact_range(db, cf, options, first, first_bytes, last, last_bytes);
+}
+
+/* A manual compaction flushes once for each column family that it compacts. */
+Test(rocks_values, each_flush_of_a_manual_compaction_includes_every_column_family)
+{
+    struct rocks *db = rocks()->db;
+    struct pollfd done = {.events = POLLIN};
+
+    compact_range = db->lib.compact_range_cf_opt;
+    db->lib.compact_range_cf_opt = count_and_compact;
+    cr_assert(rocks_engine_start_compaction(rocks(), NULL));
+    done.fd = db->compactor.done_fd;
+    cr_assert_eq(poll(&done, 1, 60000), 1);
+    cr_assert_not(rocks_manual_compaction_running(db));
+    cr_assert_eq(complete_flushes, ROCKS_LAYOUT_CF_COUNT);
+}
