@@ -212,7 +212,8 @@ def compatibility_jobs():
 
 def crash_jobs(build):
     seconds, rocksdb_seconds = setting("CRASH_SECONDS", 20), setting("CRASH_ROCKS_SECONDS", 10)
-    crash, cluster = (f"{build}/crash-test", "--seconds"), (f"{build}/cluster-test", "--nodes", 3, "--seconds")
+    crash = (f"{build}/crash-test", "--no-time-limit", "--seconds")  # `make crash` checks the recovery times
+    cluster = (f"{build}/cluster-test", "--nodes", 3, "--seconds")
     jobs = [Step("crash", *crash, seconds), Step("cluster", *cluster, seconds),
             Step("crash@rocksdb", *crash, rocksdb_seconds, "--storage", "rocksdb", "--raft-log", "rocksdb"),
             Step("cluster@mixed", *cluster, rocksdb_seconds, "--mixed")]

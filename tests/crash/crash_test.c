@@ -10,6 +10,7 @@
  * the memory engine, reads must continue while storaged is suspended.
  *
  * Then each worker is killed several times on its own, to measure how long writes are unavailable.
+ * These times depend on the machine. With --no-time-limit, they are only printed.
  *
  * At the end, every key must have its last acknowledged value, and its version must show that no
  * write was applied twice. The check is repeated after a power failure.
@@ -501,7 +502,7 @@ static bool check_recovery_times(bool enforced)
     return good;
 }
 
-static bool run(unsigned seconds, uint64_t seed)
+static bool run(unsigned seconds, uint64_t seed, bool has_time_limit)
 {
     static struct writer writers[WRITERS];
     static struct reader readers[READERS];
@@ -509,14 +510,13 @@ static bool run(unsigned seconds, uint64_t seed)
     uint64_t creates = 0;
     uint64_t overwrites = 0;
     uint64_t compare_and_sets = 0;
-    bool enforced;
     bool good;
 
     node_init(&node);
     node_start(&node, "--liveness-deadline", LIVENESS_DEADLINE_MS, "--snapshot-count", "5000",
                "--history", "2000", "--history-retention", "0", "--log-level", "warn", NULL);
-    enforced = !node_is_sanitized();
-    if (!enforced) {
+    if (has_time_limit && node_is_sanitized()) {
+        has_time_limit = false;
         (void)printf("SKIP: recovery times are not checked under a sanitizer\n");
     }
     if (auth_kind != NULL) {
@@ -550,7 +550,7 @@ static bool run(unsigned seconds, uint64_t seed)
     for (unsigned i = 0; i < READERS; i++) {
         (void)pthread_join(readers[i].thread, NULL);
     }
-    good = check_recovery_times(enforced);
+    good = check_recovery_times(has_time_limit);
 
     atomic_store(&stop_writers, true);
     for (unsigned i = 0; i < WRITERS; i++) {
@@ -580,11 +580,15 @@ static bool run(unsigned seconds, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seconds", required_argument, NULL, 's'}, {"seed", required_argument, NULL, 'r'},
-        {"storage", required_argument, NULL, 'e'}, {"raft-log", required_argument, NULL, 'l'},
-        {"auth", required_argument, NULL, 'a'},    {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"seconds", required_argument, NULL, 's'},
+                                            {"seed", required_argument, NULL, 'r'},
+                                            {"storage", required_argument, NULL, 'e'},
+                                            {"raft-log", required_argument, NULL, 'l'},
+                                            {"auth", required_argument, NULL, 'a'},
+                                            {"no-time-limit", no_argument, NULL, 'n'},
+                                            {NULL, 0, NULL, 0}};
     unsigned seconds = 60;
+    bool has_time_limit = true;
     uint64_t seed;
     int option;
     bool good;
@@ -596,6 +600,9 @@ int main(int argc, char **argv)
             break;
         case 'a':
             auth_kind = optarg;
+            break;
+        case 'n':
+            has_time_limit = false;
             break;
         case 'r':
             (void)setenv("MS_SEED", optarg, 1);
@@ -611,7 +618,7 @@ int main(int argc, char **argv)
             break;
         default:
             (void)fprintf(stderr, "usage: crash-test [--seconds N] [--seed N] [--storage KIND] "
-                                  "[--raft-log KIND] [--auth basic|token]\n");
+                                  "[--raft-log KIND] [--auth basic|token] [--no-time-limit]\n");
             return 2;
         }
     }
@@ -621,7 +628,7 @@ int main(int argc, char **argv)
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     seed = test_seed("crash test");
-    good = run(seconds, seed);
+    good = run(seconds, seed, has_time_limit);
     (void)printf("crash test: %s\n", good ? "passed" : "FAILED");
     return good ? 0 : 1;
 }
