@@ -2,6 +2,7 @@
  * Tests the memory engine with SIGKILL, memory limits and concurrent readers.
  */
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -82,6 +83,81 @@ Test(memory, killed_writer_leaves_whole_commits)
     (void)close(begun[1]);
     store_fini(&reference);
     store_fini(&killed);
+}
+
+/*
+ * Exits like a writer that is killed at the end of a commit: it holds the write lock, and the lock
+ * file still names the previous transaction. The position of that field depends on LMDB's version.
+ */
+static void die_before_publishing(MDB_env *env, const char *dir)
+{
+    char path[PATH_MAX];
+    uint64_t header[8];
+    MDB_envinfo info;
+    MDB_txn *txn;
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "%s/lock.mdb", dir);
+    fd = open(path, O_RDWR | O_CLOEXEC);
+    if (mdb_env_info(env, &info) != MDB_SUCCESS ||
+        mdb_txn_begin(env, NULL, 0, &txn) != MDB_SUCCESS ||
+        pread(fd, header, sizeof(header), 0) != sizeof(header)) {
+        _exit(1);
+    }
+    for (size_t i = 0; i < sizeof(header) / sizeof(header[0]); i++) {
+        if (header[i] == info.me_last_txnid) {
+            header[i]--;
+            _exit(pwrite(fd, header, sizeof(header), 0) == sizeof(header) ? 0 : 1);
+        }
+    }
+    _exit(1);
+}
+
+/* Runs in a process of its own, like a restarted storaged. Exits with the applied index. */
+static void exit_with_applied_index(const char *dir)
+{
+    struct ms_store_meta meta = {0};
+    struct engine *engine;
+
+    if (memory_engine_open(dir, FIXTURE_LIMIT_BYTES, &engine, NULL) == MS_OK) {
+        engine_meta(engine, &meta);
+    }
+    _exit((int)meta.applied);
+}
+
+static int exit_status_of(pid_t child)
+{
+    int status;
+
+    cr_assert_gt(child, 0);
+    cr_assert_eq(waitpid(child, &status, 0), child);
+    cr_assert(WIFEXITED(status));
+    return WEXITSTATUS(status);
+}
+
+/* The test keeps the store open, as apid does, so LMDB does not reset the lock file. */
+Test(memory, open_sees_a_commit_that_a_killed_writer_did_not_publish)
+{
+    struct store store = {0};
+    struct ms_store_meta meta;
+    pid_t child;
+
+    store_init(&store, &memory_kind, "open_sees_a_commit_that_a_killed_writer_did_not_publish");
+    for (int i = 0; i < 20; i++) {
+        apply_numbered(store.engine, store.apply);
+    }
+    engine_meta(store.engine, &meta);
+    child = fork();
+    if (child == 0) {
+        die_before_publishing(((struct memory_engine *)store.engine)->env, store.dir);
+    }
+    cr_assert_eq(exit_status_of(child), 0);
+    child = fork();
+    if (child == 0) {
+        exit_with_applied_index(store.dir);
+    }
+    cr_assert_eq(exit_status_of(child), (int)meta.applied);
+    store_fini(&store);
 }
 
 /* A reader in another process, such as apid, never sees part of an LMDB transaction. */
