@@ -80,11 +80,7 @@ static int do_get_status(void *ctx, struct v3_arena *arena, struct admin_status 
                                   .now = now,
                                   .is_raftd_down = raftd == NULL || !worker_is_alive(raftd)};
 
-    /*
-     * Update s->last_status from raftd's shared status page. The page can be unreadable if raftd
-     * was killed during an update and has not restarted yet. s->last_status then keeps the last
-     * consistent copy.
-     */
+    /* If the page is unreadable, last_status keeps the last consistent copy. */
     (void)ms_status_page_read(s->status_page, true, &s->last_status);
     node.raft = s->last_status;
     ms_node_status_read_metrics(&node, s->metrics_page);

@@ -176,10 +176,7 @@ void store_get_node_status(struct store *store, struct ms_instant now, struct ms
 {
     const struct store_options *options = &store->options;
 
-    /*
-     * If the status page cannot be read because raftd was interrupted while writing it, keep the
-     * previous copy.
-     */
+    /* If the status page cannot be read, keep the previous copy. */
     (void)ms_status_page_read(options->status_page, true, &store->last_status);
     out->id = options->member_id;
     out->storage = options->storage;

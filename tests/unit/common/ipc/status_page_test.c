@@ -5,7 +5,6 @@
 
 #include <criterion/criterion.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -14,14 +13,6 @@
 
 #include "common/clock.h"
 #include "tests/timeouts.h"
-
-/*
- * Offset of the sequence number in the status page, in words. The tests make the sequence number
- * odd to simulate a writer that died during a write.
- */
-enum {
-    SEQUENCE_WORD = 1
-};
 
 struct page_fixture {
     int fd;
@@ -58,11 +49,6 @@ Test(status_page, cached_status_follows_every_change)
     cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 9);
     ms_status_page_expire_health(f.writer);
     cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 0);
-
-    /* The cache must not hide a writer that died during a write. */
-    ((uint64_t *)f.writer)[SEQUENCE_WORD] |= 1;
-    cr_assert_null(ms_status_page_current(f.reader, &cache));
-    cr_assert_null(ms_status_page_current(f.reader, &cache));
     status.term = 8;
     ms_status_page_write(f.writer, &status, false);
     cr_assert_eq(ms_status_page_current(f.reader, &cache)->term, 8);
@@ -152,23 +138,64 @@ Test(status_page, commit_index_never_decreases)
     page_fixture_fini(&f);
 }
 
-Test(status_page, interrupted_write_fails_reads_until_the_next_write)
+static void exit_on_fault(int signal_number)
 {
+    _exit(signal_number);
+}
+
+/* Runs a writer that dies during a write, because it cannot read the second member of `status`. */
+static void die_during_write(struct ms_status_page *page, const struct ms_raft_status *status)
+{
+    const size_t readable_bytes = offsetof(struct ms_raft_status, members[1]);
+    const size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
+    uint8_t *memory =
+        mmap(NULL, page_bytes + sizeof(*status), PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *partial;
+    int wait_status;
+    pid_t child;
+
+    cr_assert_neq(memory, MAP_FAILED);
+    cr_assert_leq(readable_bytes, page_bytes);
+    cr_assert_eq(mprotect(memory, page_bytes, PROT_READ | PROT_WRITE), 0);
+    partial = memcpy(memory + page_bytes - readable_bytes, status, readable_bytes);
+    child = fork();
+    cr_assert_geq(child, 0);
+    if (child == 0) {
+        (void)signal(SIGSEGV, exit_on_fault);
+        ms_status_page_write(page, partial, true);
+        _exit(0);
+    }
+    cr_assert_eq(waitpid(child, &wait_status, 0), child);
+    cr_assert(WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == SIGSEGV);
+    (void)munmap(memory, page_bytes + sizeof(*status));
+}
+
+Test(status_page, interrupted_write_leaves_the_previous_status)
+{
+    static struct ms_status_cache cache;
+    static struct ms_raft_status in = {.health_expires_ns = 9, .member_count = 2};
+    static struct ms_raft_status out;
     struct page_fixture f;
-    struct ms_raft_status in = {.commit = 4, .member_count = 1};
-    struct ms_raft_status out = {.term = 99};
 
     page_fixture_init(&f);
-    ms_status_page_write(f.writer, &in, true);
-    ((_Atomic uint64_t *)(void *)f.writer)[SEQUENCE_WORD]++;
-    cr_assert_eq(ms_status_page_read(f.reader, true, &out), MS_EAGAIN);
-    cr_assert_eq(out.term, 99, "*out must be unchanged on error");
-    cr_assert_eq(ms_status_page_commit(f.reader), 4, "the commit index needs no lock");
+    for (uint64_t term = 1; term <= 4; term++) {
+        /* Each round is a restarted writer. The rounds interrupt the two copies in turn. */
+        in.term = in.members[0].id = in.members[1].id = term;
+        ms_status_page_write(f.writer, &in, true);
+        ms_status_page_write(f.writer, &in, false);
 
-    in.members[0].id = 5;
-    ms_status_page_write(f.writer, &in, false);
-    cr_assert_eq(ms_status_page_read(f.reader, true, &out), MS_OK);
-    cr_assert_eq(out.members[0].id, 5, "the first write after a crash must include the members");
+        in.term = in.members[0].id = 99;
+        die_during_write(f.writer, &in);
+        cr_assert_eq(ms_status_page_read(f.reader, true, &out), MS_OK);
+        cr_assert_eq(out.term, term);
+        cr_assert_eq(out.members[0].id, term);
+        cr_assert_eq(out.members[1].id, term);
+        cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 9);
+
+        ms_status_page_expire_health(f.writer);
+        cr_assert_eq(ms_status_page_current(f.reader, &cache)->health_expires_ns, 0);
+        cr_assert_eq(ms_status_page_current(f.reader, &cache)->term, term);
+    }
     page_fixture_fini(&f);
 }
 
@@ -223,8 +250,8 @@ Test(status_page, concurrent_reads_are_consistent)
     while (ms_clock_elapsed_ms(began, ms_clock_now()) < (reads > 0 ? 200 : TEST_TIMEOUT_MS)) {
         struct ms_raft_status out;
 
-        if (ms_status_page_read(f.reader, true, &out) != MS_OK) {
-            continue; /* The read failed because the writer was preempted during a write. */
+        if (ms_status_page_read(f.reader, true, &out) != MS_OK || out.member_count == 0) {
+            continue; /* The child wrote during every try, or has not written yet. */
         }
         reads++;
         cr_assert_eq(out.self, out.last_index);
