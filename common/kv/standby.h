@@ -41,9 +41,12 @@ enum ms_standby_flag {
     /* the source cluster has lost changes that were already copied to the standby */
     MS_STANDBY_DIVERGED = 4,
     MS_STANDBY_DEMOTED = 8, /* no mirror has attached since the cluster was demoted */
+    /* set only with MS_STANDBY_DEMOTED: the data is a mirror's copy that was never promoted */
+    MS_STANDBY_WAS_STANDBY = 16,
 };
 #define MS_STANDBY_INCONSISTENT (MS_STANDBY_COPYING_KEYS | MS_STANDBY_COPYING_USERS)
-#define MS_STANDBY_FLAGS        (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED | MS_STANDBY_DEMOTED)
+#define MS_STANDBY_FLAGS \
+    (MS_STANDBY_INCONSISTENT | MS_STANDBY_DIVERGED | MS_STANDBY_DEMOTED | MS_STANDBY_WAS_STANDBY)
 
 /*
  * The mirror's progress in copying the source cluster. The position is written atomically with the
@@ -87,6 +90,15 @@ static inline uint64_t ms_standby_lag_revisions(const struct ms_standby_position
     return position->source_revision > position->revision
                ? position->source_revision - position->revision
                : 0;
+}
+
+/*
+ * Returns true if a cluster in the role MS_STANDBY_ACTIVE still has the data that it had when it
+ * last accepted writes. Returns false if a mirror has attached since then.
+ */
+static inline bool ms_standby_is_demoted_primary(const struct ms_standby_position *position)
+{
+    return (position->flags & (MS_STANDBY_DEMOTED | MS_STANDBY_WAS_STANDBY)) == MS_STANDBY_DEMOTED;
 }
 
 /*

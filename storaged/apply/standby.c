@@ -347,11 +347,14 @@ static void attach(struct apply_step *step, const struct ms_import_mirror *mirro
 static void demote(struct apply_step *step, const struct ms_import_mirror *mirror)
 {
     struct ms_standby_position *position = &step->apply->standby.position;
+    const bool was_standby =
+        step->apply->standby.role == MS_STANDBY_ACTIVE && !ms_standby_is_demoted_primary(position);
 
     become_standby(step, mirror);
     *position = (struct ms_standby_position){.mirror_id = mirror->position.mirror_id,
                                              .source_id = mirror->position.source_id,
                                              .flags = MS_STANDBY_DEMOTED |
+                                                      (was_standby ? MS_STANDBY_WAS_STANDBY : 0) |
                                                       (position->flags & MS_STANDBY_INCONSISTENT)};
 }
 

@@ -265,6 +265,26 @@ class Sources(MirrorCase):
         self.expect(mirror, "fenced: the target has been demoted")
         self.assertEqual(mirror.status(), CONDITION)
 
+    def test_a_demoted_standby_is_no_source_until_it_is_promoted(self):
+        self.start_pair()
+        self.at_source("put", "/a", "1")
+        self.once()
+        self.at_source("put", "/b", "1")
+        # A repeated demotion must not change what either cluster was before the first one.
+        for _ in range(2):
+            self.ctl("mirror", "demote", "--from", self.source.url)
+            self.at_source("mirror", "demote", "--from", self.node.url)
+            self.kill(self.node)
+            self.node = self.restart(self.node)
+            self.once("-e", self.source.url, source=self.node.url, status=CONDITION)
+            self.assertIn("source is itself a standby", self.stderr)
+            self.assertEqual(self.at_source("list").split(), ["/a", "/b"])
+        self.once()
+        for line in ("mirror demote", "mirror promote", "put /c 1", "mirror demote"):
+            self.ctl(*line.split())
+        self.once("-e", self.source.url, source=self.node.url)
+        self.assertEqual(self.at_source("list").split(), ["/a", "/b", "/c"])
+
     def test_a_source_that_has_lost_its_data_does_not_overwrite_the_standby(self):
         """The new source has the same cluster ID. It is first behind the standby, and later ahead of it."""
         for is_ahead in (False, True):

@@ -90,7 +90,8 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
 
 /*
  * Fails if the source cluster is the target cluster itself, or is a standby. A standby is unsafe as
- * a source, because it could have incomplete data or be copying from the target.
+ * a source, because it could have incomplete data or be copying from the target. A demoted primary
+ * is allowed, because a switchover copies its last changes.
  */
 static int check_source(struct client *client, const struct copy_standby *target,
                         uint64_t source_id, struct ms_err *err)
@@ -118,8 +119,7 @@ static int check_source(struct client *client, const struct copy_standby *target
     if (may_be_target && source.state.position.mirror_id == target->state.position.mirror_id) {
         return ms_err_set(err, MS_EUSAGE, 0, "the source and the target are the same cluster");
     }
-    if ((source.state.position.flags & MS_STANDBY_DEMOTED) == 0 ||
-        (source.state.position.flags & MS_STANDBY_INCONSISTENT) != 0) {
+    if (!ms_standby_is_demoted_primary(&source.state.position)) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "the source is itself a standby; promote it first, or mirror its source");
     }
