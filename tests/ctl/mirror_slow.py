@@ -227,6 +227,31 @@ class Sources(MirrorCase):
         self.assertRegex(self.stderr, "standby of cluster [0-9a-f]+, but the source is")
         self.assert_mirrored()
 
+    def test_a_target_with_users_roles_or_leases_needs_a_demotion(self):
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.node.socket)
+        for kind, arguments, message in (("lease", "grant 600", "1 leases"), ("role", "add app", 'the role "app"'),
+                                         ("user", "add root:r", 'the user "root"')):
+            self.ctl(kind, *arguments.split())
+            self.once(status=CONDITION)
+            self.assertRegex(self.stderr, f"already has {message}.*mirror demote --from")
+            self.assertEqual((len(self.raw(kind, "list").split()), self.standby()), (1, None))
+        self.ctl("mirror", "demote", "--from", self.source.url)
+        self.once()
+        self.assertEqual([self.raw(kind, "list") for kind in ("lease", "role", "user")], ["", "", ""])
+
+    def test_a_target_may_have_the_users_that_the_mirror_needs(self):
+        self.start_pair()
+        self.wait_for_cluster_version(3, self.node.socket)
+        for line in ("user add root:r", "role add root", "user add mirror:m", "user grant-role mirror root",
+                     "user add alice:a", "auth enable"):
+            self.ctl(*line.split())
+        self.once("--user=mirror:m", status=CONDITION)
+        self.assertIn('already has the user "alice"', self.stderr)
+        self.ctl("--user=root:r", "user", "delete", "alice")
+        self.once("--user=mirror:m")
+        self.assertEqual(self.raw("--user=root:r", "user", "list").split(), ["mirror", "root"])
+
     def test_a_demoted_cluster_takes_over_a_lower_key_version(self):
         self.start_pair()
         self.at_source("put", "/k", "same")

@@ -1,6 +1,8 @@
 #include "supervisor/ctl/copy/attach.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -47,6 +49,71 @@ static int check_still_attached(const struct copy_attachment *attachment,
                           : MS_OK;
 }
 
+/*
+ * Fails if the target has a user (or a role, if is_user is false) of its own. If authentication is
+ * enabled, root and the user of this command do not count. The mirror needs them, and keeps them.
+ */
+static int check_no_names(struct client *target, bool is_user, bool has_auth, struct ms_err *err)
+{
+    const char *login = is_user ? target->options.user : NULL;
+    json_t *list = NULL;
+    int rc = client_call(target, CLIENT_IDEMPOTENT, is_user ? V3_CALL_USER_LIST : V3_CALL_ROLE_LIST,
+                         json_object(), &list, err);
+    const json_t *names = json_object_get(list, is_user ? "users" : "roles");
+
+    for (size_t i = 0; rc == MS_OK && i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        const bool is_needed =
+            has_auth && (strcmp(name, "root") == 0 || (login != NULL && strcmp(name, login) == 0));
+
+        if (!is_needed) {
+            rc = ms_err_set(err, MS_EBUSY, 0,
+                            "the target already has the %s \"%s\"; to overwrite its users and "
+                            "roles, " DEMOTE_ADVICE,
+                            is_user ? "user" : "role", name);
+        }
+    }
+    json_decref(list);
+    return rc;
+}
+
+static int check_no_users_or_roles(struct client *target, struct ms_err *err)
+{
+    json_t *status = NULL;
+    int rc =
+        client_call(target, CLIENT_IDEMPOTENT, V3_CALL_AUTH_STATUS, json_object(), &status, err);
+    const bool has_auth = message_is(status, "enabled");
+
+    json_decref(status);
+    rc = rc == MS_OK ? check_no_names(target, true, has_auth, err) : rc;
+    return rc == MS_OK ? check_no_names(target, false, has_auth, err) : rc;
+}
+
+/* Fails if the target has keys, users, roles or leases that the first copy would delete. */
+static int check_empty(struct copier *copier, struct ms_err *err)
+{
+    const struct copy_source target = {copier->sink.client, copier->source.prefix};
+    uint64_t *lease_ids = NULL;
+    size_t lease_count = 0;
+    int rc = copier_count(copier, err);
+
+    if (rc == MS_OK && copier->keys > 0) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target already has %" PRIu64
+                          " keys; to overwrite them, " DEMOTE_ADVICE,
+                          copier->keys);
+    }
+    rc = rc == MS_OK ? check_no_users_or_roles(target.client, err) : rc;
+    rc = rc == MS_OK ? copy_source_list_leases(&target, &lease_ids, &lease_count, err) : rc;
+    free(lease_ids);
+    if (rc == MS_OK && lease_count > 0) {
+        return ms_err_set(err, MS_EBUSY, 0,
+                          "the target already has %zu leases; to overwrite them, " DEMOTE_ADVICE,
+                          lease_count);
+    }
+    return rc;
+}
+
 static int check_target(struct copier *copier, const struct ms_standby *standby, uint64_t source_id,
                         struct ms_err *err)
 {
@@ -78,14 +145,7 @@ static int check_target(struct copier *copier, const struct ms_standby *standby,
         return MS_OK;
     }
     rc = copier_check_distinct(copier, err);
-    if (rc == MS_OK) {
-        rc = copier_count(copier, err);
-    }
-    return rc == MS_OK && copier->keys > 0 ? ms_err_set(err, MS_EBUSY, 0,
-                                                        "the target already has %" PRIu64
-                                                        " keys; to overwrite them, " DEMOTE_ADVICE,
-                                                        copier->keys)
-                                           : rc;
+    return rc == MS_OK ? check_empty(copier, err) : rc;
 }
 
 /*
