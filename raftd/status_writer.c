@@ -143,6 +143,7 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->leader, basic->lead, changed);
     REPLACE(status->term, basic->term, changed);
     REPLACE(status->commit, commit, changed);
+    REPLACE(status->applying, basic->applying, changed);
     REPLACE(status->first_index, inputs->log_first_index, changed);
     REPLACE(status->last_index, basic->last_index, changed);
     REPLACE(status->catch_up_index, inputs->catch_up_index, changed);

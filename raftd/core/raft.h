@@ -735,7 +735,8 @@ struct raft_basic_status {
     raft_term term;
     node_id vote;
     raft_index commit;
-    raft_index applied; /* Applied index as of the last MsgStorageApplyResp. */
+    raft_index applying; /* Last index that a Ready has handed out for applying. */
+    raft_index applied;  /* Applied index as of the last MsgStorageApplyResp. */
     raft_index last_index;
     /*
      * Leader only: no configuration change is accepted until the log entry at this index has been

@@ -30,6 +30,7 @@ void raft_basic_status(const struct raft *raft, struct raft_basic_status *out)
         .term = raft->term,
         .vote = raft->vote,
         .commit = raft->log.committed,
+        .applying = raft->log.applying,
         .applied = raft->log.applied,
         .last_index = raftlog_last_index(&raft->log),
         .pending_conf_index = raft->pending_conf_index,

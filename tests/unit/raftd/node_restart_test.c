@@ -159,8 +159,23 @@ Test(node_restart, committed_entries_that_were_not_applied_are_sent_again)
     world_destroy(world);
 }
 
+Test(node_restart, status_page_names_the_entries_sent_for_applying)
+{
+    struct world *world = world_create_leader();
+
+    api_propose(world, 2);
+    world_run_ok(world);
+    cr_assert_eq(world_status(world).applying, 2, "the new entries are not durable yet");
+    cr_assert_eq(store_write(&world->store, 10), 1);
+    store_send_durable(&world->store);
+    world_run_ok(world);
+    cr_assert_eq(world_status(world).applying, 4);
+    cr_assert_eq(world->store.applied, 2);
+    world_destroy(world);
+}
+
 /*
- * After a restart, storaged replays its own log up to the commit index that raftd has published on
+ * After a restart, storaged replays its own log up to the index that raftd has published on
  * the shared status page. storaged can therefore apply entries that raftd has not yet sent it in
  * APPLY_ENTRIES messages.
  */

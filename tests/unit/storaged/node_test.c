@@ -254,7 +254,7 @@ Test(node, the_log_can_be_read_back)
 
 Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
 {
-    struct ms_raft_status status = {.commit = 10};
+    struct ms_raft_status status = {.commit = 10, .applying = 10};
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -516,10 +516,10 @@ Test(node, a_full_ring_to_apid_pauses_applying_without_losing_results)
 }
 
 /*
- * storaged trusts the commit index in the status page only if the page's term equals the term of
- * the last log entry.
+ * After a restart, storaged replays the entries that raftd has released for applying, even if the
+ * term has changed since. It does not replay up to Raft's commit index.
  */
-Test(node, a_commit_index_of_another_term_is_not_applied)
+Test(node, replay_ends_at_the_last_entry_released_for_applying)
 {
     struct ms_raft_status status = {.commit = 5, .term = 2};
     struct node_fixture f;
@@ -556,11 +556,11 @@ Test(node, a_commit_index_of_another_term_is_not_applied)
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 7);
     cr_assert_leq(apply.applied, 1, "only the log's own commit index may be used");
-    status.term = 1;
+    status.applying = 4;
     ms_status_page_write(f.page, &status, true);
     fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
-    cr_assert_eq(apply.applied, 5);
+    cr_assert_eq(apply.applied, 4);
     fixture_fini(&f);
 }
 
