@@ -254,7 +254,7 @@ Test(node, the_log_can_be_read_back)
 
 Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
 {
-    struct ms_raft_status status = {.commit = 10, .applying = 10};
+    struct ms_raft_status status = {.commit = 11, .applying = 10};
     struct node_fixture f;
     struct ms_log_state log;
     struct ms_apply_state apply;
@@ -280,7 +280,7 @@ Test(node, state_is_reused_after_a_kill_and_rebuilt_after_a_crash)
     fixture_restart(&f, MS_END_CRASHED);
     fixture_connect_raftd(&f, &log, &apply);
     cr_assert_eq(log.last_index, 11);
-    cr_assert_eq(apply.applied, 10, "replay must stop at the commit index from the status page");
+    cr_assert_eq(apply.applied, 10, "replay must stop at the last entry released for applying");
     fixture_connect_apid(&f, &opened);
     cr_assert_eq(opened.epoch == epoch, FIXTURE_ON_DISK,
                  "a crash must replace the state only for the memory engine");
