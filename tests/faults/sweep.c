@@ -562,9 +562,12 @@ static bool sweep_failure(struct run *run, const struct failure *failure, uint64
     for (uint64_t nth = 1 + run->options->shard; good && fired; nth += run->options->shards) {
         /*
          * Inject failures into only a random sample of the first `total` calls. `total` is the
-         * number of calls in a run without faults. If a run makes more calls than that, test each
-         * of the extra calls.
+         * number of calls in one run without faults. Another run can make hundreds more, depending
+         * on the timing of background threads. Only an exhaustive sweep tests those extra calls.
          */
+        if (nth > total && run->options->effort != 0) {
+            break;
+        }
         if (nth <= total && !is_drawn(run, wanted, total)) {
             continue;
         }
