@@ -3,6 +3,7 @@
  * health.c evaluates it.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "apid/rest/health.h"
 #include "apid/rest/rest.h"
@@ -41,11 +42,12 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
     };
     if (store.has_raft) {
         /*
-         * While raftd is down, the status page still names the last known leader. Report that there
-         * is no leader once raftd has been down for longer than an election timeout.
+         * While raftd is down or hangs, the status page still names the last known leader. Report
+         * that there is no leader once this has lasted for longer than an election timeout.
          */
-        state.has_leader =
-            store.raft.leader != 0 && store.raftd_down_ms <= rest->election_timeout_ms;
+        const uint64_t unavailable_ms = MAX(store.raftd_down_ms, store.raftd_overdue_ms);
+
+        state.has_leader = store.raft.leader != 0 && unavailable_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
         state.is_learner = store.raft.is_learner != 0;
         state.log_stalled = store.raft.log_stalled != 0;

@@ -102,6 +102,8 @@ struct store {
     enum ms_outage detected; /* the last result of outage_detect() */
     enum ms_outage reported; /* the outage that was last logged and published */
     struct ms_instant outage_check_at;
+    /* the latest health_expires_ns seen on the status page, where a new raftd resets it to 0 */
+    struct ms_instant raftd_status_expires_at;
     bool has_caught_up; /* see store_has_caught_up() */
 
     struct barrier barrier;

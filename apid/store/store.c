@@ -4,6 +4,7 @@
  */
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "apid/store/private.h"
 #include "common/log.h"
@@ -147,6 +148,7 @@ static uint64_t silent_ms(const struct worker_link *sibling, struct ms_instant n
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)
 {
     const struct store_options *options = &store->options;
+    struct ms_instant *expires_at = &store->raftd_status_expires_at;
 
     *out = (struct store_health){
         .is_full = store->is_full,
@@ -156,6 +158,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
         .storaged_silent_ms = silent_ms(&store->storaged, now),
     };
     out->has_raft = ms_status_page_read(options->status_page, false, &out->raft) == MS_OK;
+    expires_at->ns = MAX(expires_at->ns, out->raft.health_expires_ns);
+    out->raftd_overdue_ms = expires_at->ns != 0 ? ms_clock_elapsed_ms(*expires_at, now) : 0;
     if (options->storage == MS_STORAGE_MEMORY) {
         struct ms_store_meta meta = {.applied = 0};
 

@@ -460,6 +460,11 @@ struct store_health {
      * storaged sends its first message
      */
     uint64_t storaged_silent_ms;
+    /*
+     * time since raftd should have refreshed its status; unlike raftd_down_ms, this also counts
+     * while raftd hangs, and across restarts that fail
+     */
+    uint64_t raftd_overdue_ms;
 };
 
 /* Fills in *out with the current health. Does not block. */
