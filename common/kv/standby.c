@@ -17,7 +17,7 @@ size_t ms_standby_position_encode(const struct ms_standby_position *position, ui
     ms_le_put_u64(dst + 8, position->source_id);
     ms_le_put_u64(dst + 16, position->revision);
     ms_le_put_u64(dst + 24, position->source_revision);
-    ms_le_put_u64(dst + 32, position->auth_revision);
+    ms_le_put_u64(dst + 32, position->auth_fingerprint);
     ms_le_put_u32(dst + 40, position->flags);
     ms_le_put_u32(dst + 44, position->next_key_bytes);
     memcpy(dst + POSITION_BYTES, position->next_key, position->next_key_bytes);
@@ -35,7 +35,7 @@ bool ms_standby_position_decode(const uint8_t *data, size_t len_bytes,
                                         .source_id = ms_le_get_u64(data + 8),
                                         .revision = ms_le_get_u64(data + 16),
                                         .source_revision = ms_le_get_u64(data + 24),
-                                        .auth_revision = ms_le_get_u64(data + 32),
+                                        .auth_fingerprint = ms_le_get_u64(data + 32),
                                         .flags = ms_le_get_u32(data + 40),
                                         .next_key_bytes = ms_le_get_u32(data + 44)};
     memcpy(out->next_key, data + POSITION_BYTES, out->next_key_bytes);

@@ -57,8 +57,8 @@ struct ms_standby_position {
     uint64_t source_id;       /* the source's cluster ID, or 0 if the standby has no source */
     uint64_t revision;        /* the source revision up to which keys have been copied */
     uint64_t source_revision; /* the highest revision of the source that the mirror has seen */
-    /* the source's auth revision when its users and roles were last copied, or 0 */
-    uint64_t auth_revision;
+    /* identifies the last copy of the source's users and roles, or 0; computed by the mirror */
+    uint64_t auth_fingerprint;
     uint32_t flags;          /* a set of enum ms_standby_flag */
     uint32_t next_key_bytes; /* 0 if the copy of the keys must start from the beginning */
     uint8_t next_key[MS_STANDBY_NEXT_KEY_BYTES_MAX];

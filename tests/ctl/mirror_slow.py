@@ -471,6 +471,22 @@ class Behavior(MirrorCase):
         self.assertEqual(self.send("GET", "/app/k", Authorization=token), b"w")
         self.assertEqual(mirror.stop(), 0)
 
+    def test_another_login_copies_the_password_that_was_kept(self):
+        self.start_pair()
+        self.wait_for_cluster_version(2, self.source.socket)
+        for line in ("user add root:r", "user add mirror:old", "user grant-role mirror root", "auth enable"):
+            self.at_source(*line.split())
+        self.once("--from-user=root:r", "--user=mirror:old")
+        self.at_source("--user=root:r", "user", "passwd", "mirror", "--new-user-password=new")
+        self.once("--from-user=root:r", "--user=mirror:old")
+        self.assertIn('"mirror" keeps its password', self.stderr)
+        # The same login does not copy the users again, so it has nothing to warn about.
+        self.once("--from-user=root:r", "--user=mirror:old")
+        self.assertNotIn("keeps its password", self.stderr)
+        self.once("--from-user=root:r", "--user=root:r")
+        self.ctl("--user=mirror:old", "list", status=FAILED)
+        self.ctl("--user=mirror:new", "list")
+
     def test_the_standby_survives_the_loss_of_a_member(self):
         self.source, = self.start_cluster(1)
         nodes = self.start_cluster(3)

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "common/file.h"
 #include "supervisor/ctl/cli/signals.h"
@@ -248,6 +249,18 @@ static int copy_users(struct mirror *mirror, struct ms_err *err)
     return rc == MS_OK ? copy_users_enable(&mirror->users, err) : rc;
 }
 
+/*
+ * Identifies the result of copying the users and roles at the source's auth revision `revision`.
+ * The result also depends on --user, because a copy spares the users that the mirror's own access
+ * may depend on. A mirror with another login must therefore repeat the copy.
+ */
+static uint64_t auth_fingerprint(const struct mirror *mirror, uint64_t revision)
+{
+    const char *login = mirror->ctx->client.options.user;
+
+    return revision != 0 && login != NULL ? XXH64(login, strlen(login), revision) : revision;
+}
+
 /* Copies the users and roles if they have changed since the standby last received them. */
 static int sync_users(struct mirror *mirror, struct ms_err *err)
 {
@@ -262,7 +275,7 @@ static int sync_users(struct mirror *mirror, struct ms_err *err)
         return rc;
     }
     if ((position->flags & MS_STANDBY_COPYING_USERS) == 0 &&
-        (revision != 0 ? revision == position->auth_revision
+        (revision != 0 ? auth_fingerprint(mirror, revision) == position->auth_fingerprint
                        : !client_has_passed(mirror->copy_users_at))) {
         return MS_OK;
     }
@@ -273,7 +286,7 @@ static int sync_users(struct mirror *mirror, struct ms_err *err)
     pause_ms = USERS_PAUSE_FACTOR * ms_clock_elapsed_ms(began, ms_clock_now());
     mirror->check_users_at = after_ms(MAX(pause_ms, USERS_CHECK_MS));
     mirror->copy_users_at = after_ms(MAX(pause_ms, USERS_COPY_MS));
-    position->auth_revision = mirror->users.is_denied ? 0 : revision;
+    position->auth_fingerprint = mirror->users.is_denied ? 0 : auth_fingerprint(mirror, revision);
     position->flags &= ~(uint32_t)MS_STANDBY_COPYING_USERS;
     return copy_sink_raise(&mirror->copier.sink, err);
 }
