@@ -666,7 +666,12 @@ Test(disk_full_by_default, a_delete_that_does_not_fit_in_memory_moves_the_state_
     if (!mount_disk(DISK_BYTES)) {
         cr_skip("needs root and mount namespaces");
     }
-    cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=26m"), 0);
+    /*
+     * The store can exceed its limit by 4 MiB before its usage is measured again. The last write
+     * then reserves up to 25 MiB, which must fit. The delete reserves at least 37 MiB, which must
+     * not.
+     */
+    cr_assert_eq(mount("none", node.memory_dir, "tmpfs", 0, "size=30m"), 0);
     node_start(&node, "--memory-limit", "8M", "--request-timeout", LONG_REQUEST_TIMEOUT, NULL);
     /*
      * Write so many keys that storaged applies the delete in several steps, with pauses between
