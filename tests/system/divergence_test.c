@@ -13,6 +13,7 @@
 #include "tests/support/halt.h"
 #include "tests/support/http.h"
 #include "tests/system/cluster_fixture.h"
+#include "tests/system/wait.h"
 
 CLUSTER_SUITE(divergence);
 
@@ -78,13 +79,6 @@ static uint64_t metric(size_t at, const char *name)
     cr_assert_not_null(found, "no metric %s", name);
     return strtoull(found + strlen(line), NULL, 10);
 }
-
-#define WAIT_FOR(condition)                                                                      \
-    for (const struct ms_instant began_ = ms_clock_now(); !(condition);                          \
-         wait_until(ms_clock_add_ms(ms_clock_now(), 1))) {                                       \
-        cr_assert_lt(ms_clock_elapsed_ms(began_, ms_clock_now()), NODE_DEADLINE_MS, "never: %s", \
-                     #condition);                                                                \
-    }
 
 static bool has_value(size_t at)
 {

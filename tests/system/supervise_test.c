@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "tests/system/fixture.h"
+#include "tests/system/wait.h"
 
 SYSTEM_SUITE(supervise);
 
@@ -200,30 +201,19 @@ Test(supervise, a_stopped_worker_is_replaced_after_the_liveness_deadline)
     node_finish(&node);
 }
 
-static void wait_for_status(const char *path, int status)
-{
-    const struct ms_instant began = ms_clock_now();
-
-    while (http_get(client, path, &response) != status) {
-        cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), NODE_DEADLINE_MS,
-                     "%s never returned %d", path, status);
-        (void)poll(NULL, 0, 10);
-    }
-}
-
 /* The link to a suspended raftd stays open, and the status page still names a leader. */
-Test(supervise_by_default, a_node_whose_raftd_hangs_is_not_ready)
+Test(supervise, a_node_whose_raftd_hangs_is_not_ready)
 {
     pid_t pid;
 
     node_start(&node, "--liveness-deadline", "600000", NULL);
-    wait_for_status("/readyz", 200);
+    WAIT_FOR(http_get(client, "/readyz", &response) == 200);
     pid = admin_kill_worker(&node, "raftd", SIGSTOP);
-    wait_for_status("/readyz", 503);
+    WAIT_FOR(http_get(client, "/readyz", &response) == 503);
     assert_body("no leader\n");
     ASSERT_STATUS(http_get(client, "/health", &response), 503);
     cr_assert_eq(kill(pid, SIGCONT), 0);
-    wait_for_status("/readyz", 200);
+    WAIT_FOR(http_get(client, "/readyz", &response) == 200);
     node_finish(&node);
 }
 
