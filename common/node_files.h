@@ -14,6 +14,14 @@
 #define MS_NODE_FILE_QUARANTINE "quarantine"
 #define MS_NODE_FILE_COPIED     "state-copied"
 #define MS_NODE_FILE_EVENTS     "events" /* the event history; not part of the state */
-#define MS_NODE_FILE_ETCD_GUARD "member" /* file that keeps etcd from using the data directory */
+
+/*
+ * The directory in which etcd keeps a member's data. In a data directory of metastore, it is either
+ * the node's directory (supervisor/datadir/layout.h), or a file that keeps etcd from starting.
+ */
+#define MS_NODE_ETCD_MEMBER "member"
+/* An empty directory in place of etcd's database. It keeps etcd from starting on `member`. */
+#define MS_NODE_ETCD_DATABASE  "db"
+#define MS_NODE_DIR_ETCD_GUARD MS_NODE_DIR_SNAPSHOTS "/" MS_NODE_ETCD_DATABASE
 
 #endif

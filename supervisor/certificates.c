@@ -252,7 +252,7 @@ static int read_api_settings(const struct ms_config *config, struct ms_tls_setti
 {
     char urls[URLS_BYTES];
     const struct self_signed_request request = {
-        .node_dir = config->node_dir, .kind = "client", .urls = urls};
+        .node_dir = config->top_dir, .kind = "client", .urls = urls};
     char advertised[MS_CLIENT_URLS_BYTES];
     char listening[MS_CONFIG_LIST_BYTES];
 
@@ -298,7 +298,7 @@ static int read_peer_settings(const struct ms_config *config, struct ms_tls_sett
 {
     char urls[URLS_BYTES];
     const struct self_signed_request request = {
-        .node_dir = config->node_dir, .kind = "peer", .urls = urls};
+        .node_dir = config->top_dir, .kind = "peer", .urls = urls};
     char own_url[MS_PEER_URL_BYTES] = "";
 
     memcpy(out->paths[MS_TLS_CERT], config->peer_tls_cert, sizeof(config->peer_tls_cert));

@@ -57,7 +57,7 @@ static int check_unused(const char *node_dir, struct ms_err *err)
 
 static int load_new(struct ms_config *config, struct ms_err *err)
 {
-    int rc = check_unused(config->node_dir, err);
+    int rc = check_unused(config->top_dir, err);
 
     if (rc == MS_OK) {
         rc = ms_initial_cluster_resolve(config, err);

@@ -120,9 +120,10 @@ void ms_cluster_options_keep(const struct ms_config *current, struct ms_config *
     /*
      * node_dir may be derived from --id and --data-dir. If either has changed, keep the old
      * node_dir. Otherwise the reload would also report node_dir as changed, although the user did
-     * not set it.
+     * not set it. The same applies if node_dir is a subdirectory of the directory that was given.
      */
-    if (current->id != fresh->id || strcmp(current->data_dir, fresh->data_dir) != 0) {
+    if (current->id != fresh->id || strcmp(current->data_dir, fresh->data_dir) != 0 ||
+        strcmp(current->top_dir, fresh->top_dir) == 0) {
         memcpy(fresh->node_dir, current->node_dir, sizeof(fresh->node_dir));
     }
 }

@@ -57,10 +57,9 @@ static bool find_member(const char *database, struct etcd_member_files *out)
 /* Returns the path of the database relative to the directory `dir`, or NULL. */
 static const char *find_database(const char *dir)
 {
-    /*
-     * A file named `identity` marks a directory that was already converted to metastore in place.
-     */
-    if (exists(dir, "/identity")) {
+    /* metastore's data has a file named `identity`, or a directory in place of the database. */
+    if (exists(dir, "/identity") || exists(dir, "/member/identity") ||
+        exists(dir, DATABASE_SUFFIX "/.") || exists(dir, "/member" DATABASE_SUFFIX "/.")) {
         return NULL;
     }
     if (exists(dir, "/member/snap") || exists(dir, "/member/wal")) {

@@ -405,7 +405,8 @@ static int read_file(struct wal_scan *scan, struct wal_file *file, struct ms_err
 
 static int is_wal_file(const struct dirent *entry)
 {
-    const char *extension = strrchr(entry->d_name, '.');
+    /* Use the first dot, to skip the entry with which a node marks etcd's log as stale. */
+    const char *extension = strchr(entry->d_name, '.');
 
     return extension != NULL && strcmp(extension, ".wal") == 0;
 }

@@ -14,7 +14,7 @@
 #include "supervisor/datadir/datadir.h"
 
 /* etcd names a file of its log SEQUENCE-INDEX.wal, whereas metastore uses SEQUENCE.wal. */
-#define WAL_DIR_ETCD_PATTERN "*-*.wal"
+#define WAL_DIR_ETCD_PATTERN "[0-9a-f]*-*[0-9a-f].wal"
 
 /*
  * Detects a data directory whose disk is probably not mounted. Call this before datadir_open()

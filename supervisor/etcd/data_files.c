@@ -14,9 +14,16 @@
 #include "common/identity_file.h"
 #include "common/log.h"
 #include "common/node_files.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/wal_dir.h"
 
-#define PATH_BYTES (MS_CONFIG_PATH_BYTES + 64)
+#define PATH_BYTES (MS_CONFIG_PATH_BYTES + 128)
+
+/*
+ * etcd takes this name for the last file of its log, because it ignores whatever follows the first
+ * ".wal". It fails to read the file, which is a directory, and prints the name in its error.
+ */
+#define STALE_LOG_GUARD "ffffffffffffffff-0000000000000000.wal-is-stale-after-migration.wal"
 
 /* Returns 0 if `name` exists in dir, and otherwise the errno value of the lookup. */
 static int look_up(const char *dir, const char *name)
@@ -49,12 +56,24 @@ static bool has_match(const char *dir, const char *name, const char *pattern)
 }
 
 /*
+ * Returns true if the directory `member` has a database of etcd. A file that was copied to that
+ * path may have ended up inside the empty directory that metastore keeps there.
+ */
+static bool has_database(const char *member)
+{
+    return exists(member, MS_NODE_DIR_ETCD_GUARD) &&
+           (!exists(member, MS_NODE_DIR_ETCD_GUARD "/.") ||
+            has_match(member, MS_NODE_DIR_ETCD_GUARD, "*"));
+}
+
+/*
  * If `dir` contains any etcd data, returns the path at which etcd's database belongs, relative to
  * `dir`. No file needs to exist at that path. Returns NULL if `dir` contains no etcd data.
  */
 static const char *find_database(const char *dir)
 {
     char member[PATH_BYTES];
+    char node_dir[MS_CONFIG_PATH_BYTES];
     struct stat st;
 
     /*
@@ -66,14 +85,20 @@ static const char *find_database(const char *dir)
         faccessat(AT_FDCWD, member, R_OK | X_OK, AT_EACCESS) != 0) {
         return "member/snap/db";
     }
-    if (exists(dir, "snap/db")) {
+    if (has_database(dir)) {
         return "snap/db"; /* dir is etcd's directory "member" */
+    }
+    if (layout_node_dir(dir, node_dir) != dir) {
+        return has_database(node_dir) || has_match(node_dir, "wal", WAL_DIR_ETCD_PATTERN)
+                   ? "member/snap/db"
+                   : NULL;
     }
     /*
      * Anything in `member` counts as etcd's data, except metastore's own log
      * (member/wal/metastore-*). etcd's log files can also be in `wal`, if etcd ran with --wal-dir.
      */
-    return has_match(dir, "member", "!(wal)") || has_match(dir, "member/wal", "!(metastore-*)") ||
+    return has_match(dir, "member", "!(wal|lost+found)") ||
+                   has_match(dir, "member/wal", "!(metastore-*)") ||
                    has_match(dir, "wal", WAL_DIR_ETCD_PATTERN)
                ? "member/snap/db"
                : NULL;
@@ -109,11 +134,16 @@ static void print_option(FILE *out, const char *name, const char *value)
     }
 }
 
+static bool is_restorable(const char *dir, const char *database)
+{
+    return look_up(dir, database) != ENOENT && !has_match(dir, database, "*");
+}
+
 static void print_restore_command(const struct ms_config *config, const char *dir,
                                   const char *database, FILE *out)
 {
     (void)fputs("    metastorectl restore", out);
-    if (look_up(dir, database) != ENOENT) {
+    if (is_restorable(dir, database)) {
         print_word(out, "%s/%s", dir, database);
     } else {
         print_word(out, "SNAPSHOT");
@@ -126,7 +156,9 @@ static void print_restore_command(const struct ms_config *config, const char *di
                                        !has_match(dir, "member/wal", WAL_DIR_ETCD_PATTERN))) {
         print_option(out, "etcd-wal-dir", config->wal_dir);
     }
-    (void)fputs(strcmp(dir, config->node_dir) == 0 ? " --node-dir" : " --data-dir", out);
+    (void)fputs(!config->finds_id && strcmp(dir, config->top_dir) == 0 ? " --node-dir"
+                                                                       : " --data-dir",
+                out);
     print_word(out, "%s.metastore", dir);
     if (config->finds_id) {
         print_option(out, "name", config->name);
@@ -152,7 +184,7 @@ static void print_remedy(const struct ms_config *config, const char *dir, const 
                       config->node_dir);
     }
     (void)fprintf(out, "To convert etcd's data, stop all members of the cluster and run%s:\n\n",
-                  look_up(dir, database) != ENOENT
+                  is_restorable(dir, database)
                       ? ""
                       : " the following, with a snapshot of etcd in place of "
                         "SNAPSHOT, because the database file is missing");
@@ -172,20 +204,90 @@ static void print_remedy(const struct ms_config *config, const char *dir, const 
     (void)fputs("\n\nSee the guide \"Migrating from etcd\".\n", out);
 }
 
-bool etcd_data_files_report(const struct ms_config *config, FILE *out)
+/* Returns true, and prints why, if `member` was copied into dir without all of the node's files. */
+static bool report_partial_copy(const char *dir, FILE *out)
+{
+    char member[MS_CONFIG_PATH_BYTES + sizeof(MS_NODE_ETCD_MEMBER)];
+    struct stat st;
+
+    (void)snprintf(member, sizeof(member), "%s/" MS_NODE_ETCD_MEMBER, dir);
+    if (exists(dir, "lock") || stat(member, &st) != 0) {
+        return false;
+    }
+    if (S_ISREG(st.st_mode)) {
+        (void)fprintf(out,
+                      "cannot start: %s is only a marker file and holds no data. The data was in "
+                      "the other files of the data directory that it came from. Copy that whole "
+                      "directory, or delete %s to start with an empty store.\n",
+                      member, member);
+        return true;
+    }
+    if (exists(member, MS_NODE_DIR_ETCD_GUARD "/.") && !exists(member, MS_IDENTITY_FILE_NAME) &&
+        !exists(member, "lock") && !exists(member, DATADIR_RESTORE_NAME)) {
+        (void)fprintf(out,
+                      "cannot start: %s holds only a part of a member's files. Copy the whole "
+                      "directory, or delete it to start with an empty store.\n",
+                      member);
+        return true;
+    }
+    return false;
+}
+
+/* Returns true, and prints why, if `member` was deleted or replaced although the data is in dir. */
+static bool report_changed_marker(const char *dir, bool is_etcd, FILE *out)
+{
+    char member[PATH_BYTES];
+
+    (void)snprintf(member, sizeof(member), "%s/" MS_NODE_ETCD_MEMBER, dir);
+    if (exists(dir, MS_NODE_ETCD_MEMBER "/" MS_IDENTITY_FILE_NAME)) {
+        (void)fprintf(out,
+                      "cannot start: both %s and %s hold a member's data. Move away the files of "
+                      "the one that you do not want to use.\n",
+                      dir, member);
+        return true;
+    }
+    /* A node that has run with etcd's command line has all three files. */
+    if (is_etcd && look_up(dir, MS_NODE_ETCD_MEMBER) == ENOENT && exists(dir, "members") &&
+        exists(dir, MS_NODE_FILE_EVENTS)) {
+        (void)fprintf(out,
+                      "cannot start: %s is missing, but the member's data is still there, because "
+                      "it is kept directly in %s. To discard the data, empty that directory. To "
+                      "keep it, run: touch %s\n",
+                      member, dir, member);
+        return true;
+    }
+    return false;
+}
+
+bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *out)
 {
     char dir[MS_CONFIG_PATH_BYTES];
+    char member[MS_CONFIG_PATH_BYTES];
     char number[32];
-    const char *database = find_database(config->node_dir);
+    const char *database;
     char *slash;
 
-    memcpy(dir, config->node_dir, sizeof(dir));
+    if (exists(config->top_dir, MS_IDENTITY_FILE_NAME)
+            ? report_changed_marker(config->top_dir, is_etcd, out)
+            : report_partial_copy(config->top_dir, out)) {
+        return true;
+    }
+    memcpy(dir, config->top_dir, sizeof(dir));
+    database = find_database(dir);
     slash = strrchr(dir, '/');
     (void)snprintf(number, sizeof(number), "/%" PRIu64, config->id);
-    /* With --id, the node's directory is DATA_DIR/ID. Look for etcd's files in DATA_DIR too. */
+    /* With --id, the node's directory is DATA_DIR/ID. Look for `member` in DATA_DIR too. */
     if (database == NULL && !config->finds_id && slash != NULL && strcmp(slash, number) == 0) {
         *slash = '\0';
         database = find_database(dir);
+        if (database == NULL && !exists(config->node_dir, MS_IDENTITY_FILE_NAME) &&
+            layout_node_dir(dir, member) != dir) {
+            (void)fprintf(out,
+                          "cannot start: %s holds a node's data; use it with --node-dir %s, or "
+                          "choose another --data-dir\n",
+                          member, dir);
+            return true;
+        }
     }
     if (database != NULL) {
         print_remedy(config, dir, database, out);
@@ -193,18 +295,65 @@ bool etcd_data_files_report(const struct ms_config *config, FILE *out)
     return database != NULL;
 }
 
-void etcd_data_files_block(int dir_fd)
+/* ---- keeping etcd out ------------------------------------------------------------------------ */
+
+/* Durably creates the directory `name` in `parent`, unless it exists. Sets errno on failure. */
+static bool create_guard(int dir_fd, const char *parent, const char *name)
+{
+    /* In the node's directory, a link could have been made by storaged. */
+    const int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | (dir_fd == AT_FDCWD ? 0 : O_NOFOLLOW);
+    const int fd = openat(dir_fd, parent, flags);
+    const bool is_done =
+        fd >= 0 && (mkdirat(fd, name, 0700) == 0 ? fsync(fd) == 0 : errno == EEXIST);
+
+    ms_file_close(fd);
+    return is_done;
+}
+
+static bool create_member_file(int dir_fd)
 {
     static const char text[] =
-        "This directory holds data of metastore, which etcd cannot read. This file keeps etcd from\n"
-        "starting here with an empty store. To return to etcd, see the guide \"Migrating from etcd\".\n";
+        "This file holds no data. The data of metastore is in the other files of this directory, and\n"
+        "etcd cannot read it. This file keeps etcd from starting here with an empty store. To return\n"
+        "to etcd, see the guide \"Migrating from etcd\".\n";
     const int fd =
-        openat(dir_fd, MS_NODE_FILE_ETCD_GUARD, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        openat(dir_fd, MS_NODE_ETCD_MEMBER, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const bool is_done =
+        fd < 0 ? errno == EEXIST
+               : ms_file_write_at(fd, text, sizeof(text) - 1, 0) && fsync(dir_fd) == 0;
 
-    if (fd < 0 ? errno != EEXIST
-               : !ms_file_write_at(fd, text, sizeof(text) - 1, 0) || fsync(dir_fd) != 0) {
-        ms_log(MS_LOG_WARN, "cannot write the file that keeps etcd from using this data directory",
-               MS_F_STR("file", MS_NODE_FILE_ETCD_GUARD), MS_F_STR("error", strerror(errno)));
-    }
     ms_file_close(fd);
+    return is_done;
+}
+
+static bool block_data_dir(const struct ms_config *config, bool is_etcd, int dir_fd)
+{
+    if (layout_is_nested(config)) {
+        return create_guard(dir_fd, ".", MS_NODE_DIR_SNAPSHOTS) &&
+               create_guard(dir_fd, MS_NODE_DIR_SNAPSHOTS, MS_NODE_ETCD_DATABASE);
+    }
+    if (!is_etcd) {
+        return true;
+    }
+    ms_log(MS_LOG_WARN,
+           "the data is not in the subdirectory member, as it is with etcd; copy or delete only "
+           "the whole data directory",
+           MS_F_STR("data_dir", config->node_dir));
+    /* With --wal-dir DATA_DIR/member/wal, etcd would replace that directory and the log in it. */
+    return exists(config->node_dir, "member/wal")
+               ? create_guard(dir_fd, "member/wal", "metastore-guard.wal")
+               : create_member_file(dir_fd);
+}
+
+void etcd_data_files_block(const struct ms_config *config, bool is_etcd, int dir_fd)
+{
+    if (!block_data_dir(config, is_etcd, dir_fd)) {
+        ms_log(MS_LOG_WARN, "cannot write the file that keeps etcd from using this data directory",
+               MS_F_STR("error", strerror(errno)));
+    }
+    if (config->wal_dir[0] != '\0' && has_match(config->wal_dir, ".", WAL_DIR_ETCD_PATTERN) &&
+        !create_guard(AT_FDCWD, config->wal_dir, STALE_LOG_GUARD)) {
+        ms_log(MS_LOG_WARN, "cannot mark the old log of etcd as stale; never start etcd on it",
+               MS_F_STR("wal_dir", config->wal_dir), MS_F_STR("error", strerror(errno)));
+    }
 }

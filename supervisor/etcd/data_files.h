@@ -11,16 +11,18 @@
 #include "common/config/config.h"
 
 /*
- * Returns true if the node's data directory holds etcd's files. It then prints an explanation to
- * `out`, with the command that converts the data for this configuration. Modifies no file.
+ * Returns true if the node must not start, because its data directory holds etcd's files, or
+ * because `member` was copied or deleted although it does not hold the data. It then prints an
+ * explanation and a remedy to `out`. is_etcd is true for etcd's command line. Modifies no file.
  */
-bool etcd_data_files_report(const struct ms_config *config, FILE *out);
+bool etcd_data_files_report(const struct ms_config *config, bool is_etcd, FILE *out);
 
 /*
- * Creates a regular file where etcd keeps its data, so that etcd fails to start on the directory
- * dir_fd. An existing entry is left alone. A failure is only logged, because the node must also
- * start on a disk that is full or read-only.
+ * Makes etcd fail to start on the node's directory dir_fd, if that is named `member` or is_etcd is
+ * true. Also makes it fail on a log that it left in --wal-dir, because it would replay that log
+ * over newer data. A failure is only logged, because the node must also start on a disk that is
+ * full or read-only.
  */
-void etcd_data_files_block(int dir_fd);
+void etcd_data_files_block(const struct ms_config *config, bool is_etcd, int dir_fd);
 
 #endif

@@ -14,6 +14,7 @@
 #include "common/config/options.h"
 #include "common/decimal.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/etcd/go_syntax.h"
 
 #define DEFAULT_QUOTA_BYTES (INT64_C(2) << 30)
@@ -145,13 +146,14 @@ static int prepare(const struct translator *t, const struct etcd_flag *flag)
 static int derive_data_dir(const struct translator *t)
 {
     struct etcd_setting *dir = get(t, "data-dir");
+    char member[MS_CONFIG_PATH_BYTES];
     struct datadir_info info;
 
     if (dir->text == NULL) {
         dir->text = etcd_settings_format(t->settings, "%s.etcd", get(t, "name")->text);
     }
     /* If the identity file is invalid, the node reports that when it opens the directory. */
-    if (datadir_peek(dir->text, &info, NULL) == MS_OK) {
+    if (datadir_peek(layout_node_dir(dir->text, member), &info, NULL) == MS_OK) {
         emit(t, NULL, "storage", info.storage == MS_STORAGE_ROCKSDB ? "rocksdb" : "memory");
         emit(t, NULL, "raft-log", info.raft_log == MS_RAFT_LOG_ROCKSDB ? "rocksdb" : "wal");
     }

@@ -143,15 +143,108 @@ class EtcdCommand(Case):
                 self.assertEqual(contents(self.dir), before)
             shutil.rmtree(f"{self.dir}/old")
 
-    @needs_etcd
-    def test_etcd_does_not_start_on_the_data_of_metastore(self):
-        node = self.start_server(ETCD, *self.flags)
+    def create_data(self, *flags, is_flat=False):
+        """Leaves a stopped node with one key in one.etcd. The layout of 0.2.0 is flat."""
+        node = self.start_server("env", f"METASTORE_MAX_CLUSTER_VERSION={2 if is_flat else 0}", ETCD, *self.flags, *flags)
         self.ctl("put", "/kept", "yes")
         self.assertEqual(node.stop(), 0)
-        self.assertNotEqual(self.spawn("etcd", *self.flags).status(), 0)
-        self.assertNotIn("member", self.ctl("check", "one.etcd"))
-        self.start_server(ETCD, *self.flags)
-        self.assertEqual(self.raw("get", "/kept"), "yes")
+        self.assertEqual(os.path.exists(f"{self.dir}/one.etcd/identity"), is_flat)
+
+    def served_keys(self, *flags):
+        node = self.start_server(ETCD, *self.flags, *flags)
+        keys = [key["key"] for key in self.json("list")]
+        self.assertEqual(node.stop(), 0)
+        return keys
+
+    def assert_refuses(self, text, *flags):
+        before = contents(self.dir)
+        self.execute(ETCD, *self.flags, *flags, status=FAILED)
+        self.assertIn(text, self.stderr)
+        self.assertEqual(contents(self.dir), before)
+
+    @needs_etcd
+    def test_etcd_does_not_start_on_the_data_of_metastore(self):
+        for is_flat in False, True:
+            for flags in (), ("--wal-dir=fast",), ("--wal-dir=one.etcd/member/wal",):
+                with self.subTest(is_flat=is_flat, flags=flags):
+                    self.shell("rm -rf one.etcd fast")
+                    self.create_data(*flags, is_flat=is_flat)
+                    self.assertNotEqual(self.spawn("etcd", *self.flags, *flags).status(), 0)
+                    if is_flat and "member" in str(flags):
+                        self.assert_refuses("move etcd's files out", *flags)
+                        self.shell("rm -r one.etcd/member/snap")
+                    self.assertNotIn("not a metastore file", self.ctl("check", "one.etcd"))
+                    self.assertEqual(self.served_keys(*flags), ["/kept"])
+
+    def test_the_directory_member_holds_the_data(self):
+        self.create_data()
+        self.shell("cp -r one.etcd/member copy", "mv one.etcd/member moved")
+        self.assertEqual(self.served_keys(), [])
+        self.shell("rm -r one.etcd/member", "mv moved one.etcd/member", "mkdir other", "cp -rL copy other/member")
+        self.assertEqual(self.served_keys(), ["/kept"])
+        self.assertEqual(self.served_keys("--data-dir=other"), ["/kept"])
+        self.execute(NODE, "--data-dir=other", status=FAILED)
+        self.assertIn("--node-dir", self.stderr)
+
+        identity = ("--name=one", f"--initial-cluster={self.settings['initial-cluster']}")
+        for source in "other", "other/member", "copy":
+            self.shell("rm -rf one.etcd/member new")
+            self.ctl("restore", source, *identity, "--data-dir=new")
+            self.assertTrue(os.path.isdir(f"{self.dir}/new/member/snap/db"))
+            self.shell("mv new/member one.etcd/")
+            self.assertEqual(self.served_keys(), ["/kept"])
+
+    def test_the_database_of_etcd_is_neither_copied_nor_replaced_in_silence(self):
+        self.create_data()
+        self.shell("cp one.etcd/member/snap/db backup", status=1)
+        self.shell("cp -a one.etcd/member/snap/db backup", "echo data >snapshot.db")
+        self.ctl("restore", "backup", "--data-dir=new", status=FAILED)
+        self.shell("cp snapshot.db one.etcd/member/snap/db")
+        self.assert_refuses("data in etcd's format")
+        self.shell("rm -r one.etcd/member/snap/db", "cp snapshot.db one.etcd/member/snap/db")
+        self.assert_refuses("data in etcd's format")
+
+    def test_a_part_of_the_directory_member_is_not_served(self):
+        self.create_data()
+        for parts in "wal", "snap", "wal snap":
+            with self.subTest(parts=parts):
+                self.shell("rm -rf part", "mkdir -p part/member", "cd one.etcd/member", f"cp -r {parts} ../../part/member")
+                self.execute(ETCD, *self.flags, "--data-dir=part", status=FAILED)
+        self.shell("rm -r one.etcd/member/wal")
+        self.execute(ETCD, *self.flags, status=FAILED)
+
+    def test_a_flat_directory_keeps_its_layout_and_notices_changes_of_member(self):
+        self.create_data(is_flat=True)
+        self.assertEqual(self.served_keys("--log-outputs=node.log"), ["/kept"])
+        self.assertTrue(self.log("not in the subdirectory member"))
+        self.shell("test -f one.etcd/member", "mkdir other", "mv one.etcd/member other/")
+        self.assert_refuses("holds no data", "--data-dir=other")
+        self.assert_refuses("data is still there")
+        self.assertEqual(self.served_keys("--data-dir=new"), [])
+        self.shell("mv new/member one.etcd/")
+        self.assert_refuses("both")
+        self.shell("rm -r one.etcd/member", "touch one.etcd/member")
+        self.assertEqual(self.served_keys(), ["/kept"])
+
+        guide = (pathlib.Path(__file__).parents[2] / "deploy/docs/migrating.md").read_text(encoding="utf-8")
+        self.shell(re.search(r"^cd /var/lib/etcd\n[^`]*", guide, re.M)[0].replace("/var/lib/etcd", "one.etcd"))
+        self.assertEqual(self.served_keys(), ["/kept"])
+        self.shell("rm -r one.etcd/member")
+        self.assertEqual(self.served_keys(), [])
+
+    def test_metastorectl_finds_the_node(self):
+        del self.env["METASTORE_ENDPOINTS"]
+        self.start_server(ETCD, *self.flags, "--data-dir=some/where")
+        self.assertIn(self.settings["listen-client-urls"], self.ctl("status"))
+        with socket.socket() as default_node:
+            if default_node.connect_ex(("127.0.0.1", 9121)) != 0:
+                self.ctl("put", "/found", "yes")
+                self.assertEqual(self.raw("-e", f"127.0.0.1:{self.port}", "get", "/found"), "yes")
+        url, peer = (f"http://127.0.0.1:{port}" for port in free_ports(2))
+        self.start_server(ETCD, "--name=two", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
+                          f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}")
+        self.ctl("stop", status=FAILED)
+        self.assertIn("several nodes are running", self.stderr)
 
     def printed_commands(self, *flags):
         """Returns the commands that metastore prints when it is started on etcd's files."""
@@ -199,8 +292,27 @@ class EtcdCommand(Case):
         commands = self.printed_commands(*self.flags)
         self.assertRegex(commands[0], "--etcd-wal-dir .*/fast.* --storage memory")
         self.shell(*commands)
-        self.start_server(ETCD, *self.flags)
+        node = self.start_server(ETCD, *self.flags)
         self.assertEqual(self.raw("get", "key"), "value")
+
+        # Back on etcd, the old log would be replayed over the newer data.
+        etcdctl = ("etcdctl", f"--endpoints=127.0.0.1:{self.port}", "--command-timeout=30s")
+        self.ctl("put", "key", "newer")
+        self.execute(*etcdctl, "snapshot", "save", "back.db")
+        node.stop()
+        restore = (*etcdctl, "snapshot", "restore", "back.db", *(flag for flag in self.flags if "--name" in flag or "--initial" in flag))
+        self.execute(*restore, "--data-dir=back")
+        self.assertNotEqual(self.spawn("etcd", *self.flags, "--data-dir=back").status(), 0)
+        self.execute(*restore, "--data-dir=again", "--wal-dir=fresh")
+        etcd = self.start_server("etcd", *self.flags, "--data-dir=again", "--wal-dir=fresh")
+        self.assertEqual(self.execute(*etcdctl, "get", "key"), "key\nnewer\n")
+        etcd.stop()
+
+        # The data from before the migration is still complete.
+        self.ctl("check", "etcd's data.before-metastore", "--etcd-wal-dir=fast")
+        self.shell("rmdir fast/*-is-stale-after-migration.wal")
+        self.start_server("etcd", *self.flags, "--data-dir=etcd's data.before-metastore")
+        self.assertEqual(self.execute(*etcdctl, "get", "key"), "key\nvalue\n")
 
     @unittest.skipUnless((DEBIAN / "etcd.service").exists(), "build/etcd does not contain Debian's unit")
     def test_the_unit_of_debian(self):
@@ -217,4 +329,4 @@ class EtcdCommand(Case):
         self.assertEqual(self.execute("nsenter", "-t", str(node.pid), "-U", "-n", "--preserve-credentials",
                                       "etcdctl", "--command-timeout=30s", "put", "key", "value"), "OK\n")
         self.assertEqual(node.stop(), 0)
-        self.assertTrue(os.path.exists(f"{self.dir}/default/identity"))
+        self.assertTrue(os.path.exists(f"{self.dir}/default/member/identity"))

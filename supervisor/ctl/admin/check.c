@@ -27,6 +27,7 @@
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 
 #define ROW "%-10s %-52s %-9s %s\n"
@@ -302,6 +303,8 @@ static int check_data_dir(struct check *check, const char *path, struct ms_err *
 static int check_path(struct check *check, const char *path, struct ms_err *err)
 {
     char absolute[PATH_MAX];
+    char member[MS_CONFIG_PATH_BYTES];
+    const char *node_dir;
     struct stat st;
     int rc;
 
@@ -327,7 +330,8 @@ static int check_path(struct check *check, const char *path, struct ms_err *err)
     if (S_ISREG(st.st_mode)) {
         return check_backup(check, absolute, err);
     }
-    return is_node_dir(absolute) ? check_node_dir(check, absolute, err)
+    node_dir = layout_node_dir(absolute, member);
+    return is_node_dir(node_dir) ? check_node_dir(check, node_dir, err)
                                  : check_data_dir(check, absolute, err);
 }
 

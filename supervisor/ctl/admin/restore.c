@@ -39,6 +39,7 @@
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/members_file.h"
+#include "supervisor/etcd/data_files.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
@@ -386,6 +387,7 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
         rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
     }
     if (rc == MS_OK) {
+        etcd_data_files_block(&restore->config, false, datadir.dir_fd);
         rc = file_owner_set(restore->work_dir, restore->present_bytes, &restore->owner, err);
     }
     if (rc == MS_OK) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/config/initial_cluster.h"
+#include "supervisor/datadir/layout.h"
 
 /* Options that are passed to the node's configuration parser, and the node's names for them. */
 static const struct {
@@ -65,6 +66,10 @@ int restore_config_load(const struct arguments *arguments, struct ms_config *con
     struct ms_config_member listed;
     int rc = load_config(arguments, config, err);
 
+    if (rc == MS_OK) {
+        rc = layout_select(config, config->finds_id && !arguments_has(arguments, OPTION_NODE_DIR),
+                           err);
+    }
     if (rc == MS_OK && config->finds_id) {
         rc = ms_initial_cluster_resolve(config, err);
     }

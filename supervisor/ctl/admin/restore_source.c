@@ -15,6 +15,7 @@
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/datadir/datadir.h"
+#include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 
 /* Creates a temporary file in dir. The file is unlinked, so it disappears when it is closed. */
@@ -39,7 +40,9 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
                    struct source *source, struct ms_err *err)
 {
     struct datadir_info info = {.lock_fd = -1};
-    int rc = datadir_inspect(source->name, &info, err);
+    char member[MS_CONFIG_PATH_BYTES];
+    const char *node_dir = layout_node_dir(source->name, member);
+    int rc = datadir_inspect(node_dir, &info, err);
 
     if (rc == MS_ENOENT) {
         return ms_err_set(err, MS_EINVAL, 0,
@@ -47,7 +50,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
                           source->name);
     }
     if (rc == MS_OK) {
-        rc = log_owner_check(source->name, err);
+        rc = log_owner_check(node_dir, err);
     }
     if (rc == MS_OK) {
         rc = open_scratch(env->scratch_dir, &source->fd, err);
@@ -57,8 +60,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
         request->data_was_used = info.was_used;
         request->config.storage = info.storage;
         request->config.raft_log = info.raft_log;
-        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s",
-                       source->name);
+        (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", node_dir);
         rc = env->run(env->ctx, request, source->fd, &source->info, err);
     }
     ms_file_close(info.lock_fd);

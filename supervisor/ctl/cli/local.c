@@ -1,14 +1,18 @@
 #include "supervisor/ctl/cli/local.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/config/config.h"
 #include "common/config/listen_urls.h"
+#include "common/file.h"
+#include "supervisor/ctl/cli/etcd_node.h"
 
 #define DEFAULT_SOCKET "./data/1/admin.sock"
 
@@ -47,13 +51,15 @@ const char *local_socket(const struct arguments *arguments, char buffer[static L
     if (given != NULL) {
         return given;
     }
+    if (access(usual, F_OK) == 0 || errno != ENOENT) {
+        return usual;
+    }
     for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
-        if (dirs[i] != NULL && access(usual, F_OK) != 0 && errno == ENOENT &&
-            has_socket(dirs[i], buffer)) {
+        if (dirs[i] != NULL && has_socket(dirs[i], buffer)) {
             return buffer;
         }
     }
-    return usual;
+    return etcd_node_find(buffer, LOCAL_SOCKET_BYTES) ? buffer : usual;
 }
 
 int local_uses_endpoints(const struct arguments *arguments, bool *out, struct ms_err *err)
@@ -68,14 +74,11 @@ int local_uses_endpoints(const struct arguments *arguments, bool *out, struct ms
     return MS_OK;
 }
 
-/* Appends the node's client listen URLs to dst, with loopback in place of a wildcard address. */
-static void append_listen_urls(const struct ms_config *config,
-                               char dst[static LOCAL_ENDPOINTS_BYTES])
+/* Appends a list of listen URLs to dst, with loopback in place of a wildcard address. */
+static void append_listen_urls(const char *list, char dst[static LOCAL_ENDPOINTS_BYTES])
 {
-    char list[MS_CONFIG_LIST_BYTES];
     struct ms_peer_url url;
 
-    ms_listen_urls_for_clients(config, list);
     for (const char *rest = list; ms_listen_urls_next(&rest, &url);) {
         char text[MS_PEER_URL_BYTES];
 
@@ -87,15 +90,48 @@ static void append_listen_urls(const struct ms_config *config,
     }
 }
 
+static bool refuses_connections(uint64_t port)
+{
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons((uint16_t)port),
+                                        .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const bool refuses = fd >= 0 &&
+                         connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0 &&
+                         errno == ECONNREFUSED;
+
+    ms_file_close(fd);
+    return refuses;
+}
+
+/*
+ * Gets the listen URLs of a node that was started with etcd's command line. Any sign of a default
+ * node rules that out, so that a write never goes to another cluster while that node restarts.
+ */
+static bool get_etcd_urls(const struct ms_config *usual, char list[static MS_CONFIG_LIST_BYTES])
+{
+    char path[LOCAL_SOCKET_BYTES];
+
+    return access(usual->node_dir, F_OK) != 0 && refuses_connections(usual->port) &&
+           etcd_node_find(path, sizeof(path)) &&
+           etcd_node_client_urls(path, list, MS_CONFIG_LIST_BYTES);
+}
+
 int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
 {
     char *const argv[] = {(char[]){"metastore"}, (char[]){"--config=" SERVICE_CONFIG}};
     enum ms_config_action action;
     struct ms_config config;
     struct ms_err why;
+    char list[MS_CONFIG_LIST_BYTES];
 
     if (ms_config_load(default_is_service() ? 2 : 1, argv, NULL, &config, &action, &why) != MS_OK) {
         return ms_err_set(err, MS_EIO, 0, "%s; specify a node with --endpoints", why.text);
+    }
+    if (get_etcd_urls(&config, list)) {
+        dst[0] = '\0';
+        append_listen_urls(list, dst);
+        return MS_OK;
     }
     (void)snprintf(dst, LOCAL_ENDPOINTS_BYTES, "%s", config.advertise);
     /*
@@ -103,7 +139,8 @@ int local_endpoints(char dst[static LOCAL_ENDPOINTS_BYTES], struct ms_err *err)
      * own machine.
      */
     if (dst[0] == '\0' || config.listen_client_urls[0] != '\0') {
-        append_listen_urls(&config, dst);
+        ms_listen_urls_for_clients(&config, list);
+        append_listen_urls(list, dst);
     }
     return MS_OK;
 }

@@ -2,7 +2,7 @@
  * Finds the default node, which is used when no endpoint or socket is given. A node that runs in
  * the working directory with default settings takes precedence over the node installed as a system
  * service. If neither has an admin socket, a socket is looked for in other common data directories,
- * such as /var/lib/etcd.
+ * such as /var/lib/etcd. The last resort is a running node that was started as etcd (etcd_node.h).
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
 #define METASTORE_SUPERVISOR_CTL_CLI_LOCAL_H
