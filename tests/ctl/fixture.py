@@ -24,12 +24,12 @@ DEAD_URL = "http://127.0.0.1:1"
 needs_etcd = unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd is not installed")
 
 
-def until(condition):
+def until(condition, what="a condition", pause_s=0.01):
     """Polls until the condition is true. Use it only when there is no event to wait for."""
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, "timed out waiting for a condition"
-        time.sleep(0.01)
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(pause_s)
 
 
 def suspend(pid):
@@ -86,6 +86,7 @@ class Case(unittest.TestCase):
         process = self.enterContext(Process(args, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                             stderr=log, env=self.env | env, cwd=self.dir))
         self.addCleanup(process.kill)
+        process.log = log
         return process
 
     def start_server(self, *args):

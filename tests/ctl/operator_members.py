@@ -1,0 +1,233 @@
+"""The steps of the random operator that change the members of a cluster, or make them fail."""
+import itertools
+import json
+
+from fixture import until
+from operator_base import OperatorCase
+from operator_model import require
+
+MEMBERS_MAX = 5
+
+
+class MemberSteps(OperatorCase):
+    def send_change(self, via, route, verb, machine, member_id, is_learner=False):
+        """Starts a membership change. Returns the process, if any, and a function that waits for the result."""
+        if route in ("socket", "remote"):
+            arguments = [machine.peer_url, *["--learner"] * is_learner] if verb == "add" else []
+            process = self.launch(*(("-S", via.dir) if route == "socket" else ("-e", via.url)),
+                                  "member", verb, member_id, *arguments)
+            return process, lambda: self.finish(process) is not None
+        if route == "rest":
+            request = ("POST", f"/{member_id}", machine.peer_url) if verb == "add" else ("DELETE", f"/{member_id}")
+        else:
+            body = {"peerURLs": [machine.peer_url], "isLearner": is_learner} if verb == "add" else {"ID": str(member_id)}
+            request = ("POST", f"/v3/cluster/member/{verb}", json.dumps(body))
+        self.note(f"{' '.join(request)} at {via}")
+        return None, via.send(*request)
+
+    def change(self, route, verb, machine, is_done, may_kill=True, **options):
+        """Makes a membership change, perhaps with an interruption and a repetition. Returns the member's entry.
+
+        is_done() gets the machine's entry in the member list, or None.
+        """
+        cluster = self.cluster
+        via = self.random.choice([voter for voter in cluster.running(cluster.voters()) if voter is not machine])
+        self.count(f"({verb} by {route})")
+
+        def send():
+            return self.send_change(via, route, verb, machine, machine.id, **options)
+
+        def entry():
+            return cluster.listed(via).get(machine.peer_url)
+
+        def attempt():
+            succeeded = send()[1]()
+            done = is_done(entry())
+            require(done or not succeeded, "an acknowledged membership change was lost", f"{verb} {machine}")
+            return done
+
+        if self.chance(0.4):
+            process, wait = send()
+            if process and self.chance(0.5):
+                self.interrupt(process, 0.05)
+            elif may_kill:
+                self.pause(0.05)
+                victim = self.random.choice([member for member in cluster.running() if member is not machine])
+                self.note(f"kill {victim}")
+                self.count("(interrupted)")
+                victim.kill()
+                self.start(victim)
+            wait()
+        cluster.wait_for(f"{verb} {machine}", attempt)
+        if self.chance(0.3):
+            self.count("(repeated)")
+            attempt()
+        return entry()
+
+    def keep_quorum(self, voters):
+        """Starts the members that are down, unless the cluster has a quorum now and with these voters."""
+        if min(self.cluster.spare_voters(), self.cluster.spare_voters(voters)) < 0:
+            self.step_heal()
+
+    def add(self, is_learner, predecessor=None):
+        cluster = self.cluster
+        route = self.random.choice(["socket", "remote", "etcd", "etcd"] + ["rest"] * 2 * (not is_learner))
+        style = self.random.choice(["name", "etcd"] + ["id"] * 2 * (route != "etcd"))
+        machine = self.new_machine(style, predecessor.peer_url if predecessor and self.chance(0.7) else None)
+        machine.has_assigned_id = route == "etcd"
+        if not machine.has_assigned_id:
+            # The lowest free ID is often that of a removed member.
+            taken = {member.id for member in cluster.members}
+            machine.id = next(number for number in itertools.count(1) if number not in taken)
+        if not is_learner and len(cluster.voters()) > 1:
+            self.keep_quorum(cluster.voters() + [machine])
+        if route == "etcd":
+            self.step_heal()  # As in etcd, this call requires that all voters are connected.
+
+        initial = cluster.contents.acknowledged()
+        machine.id = int(self.change(route, "add", machine, bool, is_learner=is_learner)["ID"])
+        require(not machine.has_assigned_id or machine.id not in cluster.member_ids,
+                "an assigned member ID was reused", machine.id)
+        cluster.member_ids.add(machine.id)
+        machine.configure(cluster.members + [machine], is_joining=True)
+        machine.initial = initial
+        if predecessor and self.chance(0.5):
+            self.boot(predecessor, cluster)
+
+        cluster.members.append(machine)
+        self.start(machine)
+        if self.chance(0.3):
+            self.interrupt_node(machine, 0.5)
+            self.start(machine)
+        cluster.verify(machine)
+        if not is_learner:
+            # The second voter of a cluster starts as a learner, and is promoted automatically.
+            cluster.wait_for(f"the promotion of {machine}",
+                             lambda: not cluster.listed(machine)[machine.peer_url].get("isLearner"))
+            machine.is_voter = True
+        return machine
+
+    def promote(self, machine):
+        self.start(machine)
+        self.keep_quorum(self.cluster.voters() + [machine])
+        self.change(self.random.choice(["socket", "remote", "etcd"]), "promote", machine,
+                    lambda entry: not entry.get("isLearner"))
+        machine.is_voter = True
+
+    def remove(self, machine):
+        cluster = self.cluster
+        others = [voter for voter in cluster.voters() if voter is not machine]
+        self.keep_quorum(others)
+        if self.chance(0.5) and cluster.spare_voters() >= machine.is_voter:
+            self.take_down(machine)
+        route = self.random.choice(["socket", "remote", "etcd", "rest"])
+        cluster.members.remove(machine)
+        # See "Power loss while shrinking to one voter" in deploy/docs/clustering.md.
+        self.change(route, "remove", machine, lambda entry: not entry,
+                    may_kill=not machine.is_voter or cluster.spare_voters() > 0 or len(cluster.running(others)) > 1)
+        cluster.commit()
+        machine.kill()
+        self.retired.append((machine, cluster))
+        if machine.has_assigned_id:
+            self.repeatable.append((cluster, lambda via: self.send_change(via, route, "remove", machine, machine.id)[1]()))
+
+    def removable(self):
+        return [member for member in self.cluster.members if self.cluster.voters() != [member]]
+
+    def boot(self, machine, origin):
+        """Starts a machine that has left its cluster, or whose cluster has ended. It must not get in."""
+        cluster = self.cluster
+        displaced = [other for other in self.machines if other.process and other.peer_url == machine.peer_url]
+        for other in displaced:
+            self.note(f"kill {other}, which has the same address")
+            other.kill()
+
+        def check():
+            # Without a leader, a linearizable read would block for the whole request timeout.
+            status = machine.call("maintenance/status")
+            if status and status.get("leader") and (response := machine.read()):
+                require(origin is cluster or response[0] != cluster.id, "an old machine got back in", machine)
+                if origin is cluster:  # The leader may send it the log up to its removal.
+                    until(lambda: machine.process.poll() is not None, f"the removed member {machine} to exit")
+        self.count("(boot of a removed member)" if origin is cluster else "(boot from an earlier cluster)")
+        self.observe(machine, check)
+        self.start(*displaced)
+
+    def step_add(self):
+        """Adds a learner or a voter, and further voters until there are three."""
+        if len(self.cluster.members) == MEMBERS_MAX:
+            self.remove(self.random.choice(self.removable()))
+        self.add(is_learner=self.chance(0.5))
+        while len(self.cluster.members) < 3:
+            self.add(is_learner=False)
+
+    def step_promote(self):
+        learners = [member for member in self.cluster.members if not member.is_voter]
+        if not learners and len(self.cluster.members) == MEMBERS_MAX:
+            self.remove(self.random.choice(self.removable()))
+        self.promote(self.random.choice(learners) if learners else self.add(is_learner=True))
+
+    def step_remove(self):
+        self.remove(self.random.choice(self.removable() or [self.add(is_learner=self.chance(0.5))]))
+
+    def step_replace(self):
+        old = self.random.choice(self.removable() or [self.add(is_learner=False)])
+        self.remove(old)
+        new = self.add(is_learner=self.chance(0.5), predecessor=old)
+        if not new.is_voter:
+            self.promote(new)
+
+    def step_boot_old_machine(self):
+        if not self.retired:
+            self.step_replace()
+        self.boot(*self.random.choice(self.retired[-4:]))
+
+    def step_repeat_old_commands(self):
+        for cluster, command in self.repeatable:
+            if cluster is self.cluster:
+                self.count("(repeated)")
+                command(self.random.choice(cluster.running()))
+
+    def step_kill(self):
+        """Takes down any members. Those that the quorum does not need stay down."""
+        cluster = self.cluster
+        victims = self.random.sample(cluster.members, self.random.randint(1, len(cluster.members)))
+        for victim in victims:
+            self.take_down(victim)
+        for victim in cluster.voters():
+            if cluster.spare_voters() < 0 and not victim.process:
+                self.start(victim)
+                if self.chance(0.3):
+                    self.interrupt_node(victim, 0.3)
+                    self.start(victim)
+
+    def step_heal(self):
+        self.start(*self.cluster.members)
+
+    def step_test_tolerance(self):
+        """Kills as many voters as a member's status says that the cluster can lose, and writes."""
+        cluster = self.cluster
+        while len(cluster.voters()) < 3:
+            self.step_promote()
+        if self.chance(0.7):
+            self.step_heal()
+        witness = self.random.choice(cluster.running())
+        victims = self.random.sample(cluster.running(cluster.voters()), len(cluster.running(cluster.voters())))
+        down = {member.id for member in cluster.members if not member.process}
+        cluster.verify(witness)
+
+        def current_status():
+            """No member can know of a failure at once, so the claim counts once the failures have been noticed."""
+            status = self.status(witness)
+            reachable = {member["id"] for member in status["members"] if member["reachability"] == "reachable"}
+            is_claim = status["health"]["failure_tolerance"] or not cluster.spare_voters()
+            return is_claim and not down & reachable and status
+        tolerance = cluster.wait_for(f"a current status at {witness}", current_status)["health"]["failure_tolerance"]
+        victims = victims[:tolerance]
+        self.note(f"{witness} reports a tolerance of {tolerance}; kill {victims}")
+        self.count(f"(tolerance of {tolerance})")
+        for victim in victims:
+            victim.kill()
+        require(cluster.spare_voters() >= 0, "status overstated the tolerance", "no quorum is left")
+        cluster.commit()
+        self.start(*victims)

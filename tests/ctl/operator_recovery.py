@@ -1,0 +1,225 @@
+"""The steps of the random operator that copy a cluster's data, and that replace the cluster with a copy."""
+import collections
+import math
+import os
+
+from fixture import until
+from operator_base import OperatorCase, has_open
+from operator_fixture import Cluster, quorum
+from operator_model import require
+
+Backup = collections.namedtuple("Backup", "path contents is_local")
+
+
+class RecoverySteps(OperatorCase):
+    def setUp(self):
+        super().setUp()
+        self.backups, self.restored = [], set()
+        self.standby = self.standby_source = self.mirror = None
+
+    # ---- backups and restores ----
+
+    def back_up(self, via, *options):
+        """Takes a backup, perhaps after an interrupted one. Returns its path and its revision."""
+        def command():
+            path = f"{self.dir}/backup{next(self.numbers)}"
+            return path, (*target, "backup", path, *options)
+
+        target = ("-S", via.dir) if options or self.chance(0.5) else ("-e", via.url)
+        if self.chance(0.4):
+            path, arguments = command()
+            process = self.launch(*arguments)
+            self.interrupt(process, 0.1)
+            self.finish(process)
+            require(not os.path.exists(path) or self.run_ctl("check", path), "a backup is partial", path)
+        path, arguments = command()
+        return path, self.insist(self.cluster, *arguments)["revision"]
+
+    def step_backup(self):
+        cluster = self.cluster
+        via, is_local = self.random.choice(cluster.running()), self.chance(0.3)
+        cluster.verify(via)
+        promised = cluster.contents.acknowledged(via.served if is_local else math.inf)
+        path, revision = self.back_up(via, *["--local"] * is_local)
+        self.count("(local backup)" if is_local else "(normal backup)")
+        cluster.verify(via)  # This reveals the revision of every write that the backup has.
+        contents = cluster.contents.copy(revision, revision, math.inf if is_local else revision)
+        contents.require_none(promised - contents.required, "a backup lacks acknowledged writes")
+        if not is_local:
+            contents.optional.clear()
+        self.backups.append(Backup(path, contents, is_local))
+
+    def restore_member(self, machine, sources, contents, token):
+        arguments = ("restore", *sources, *machine.listing, f"--storage={machine.storage}",
+                     f"--raft-log={machine.raft_log}", *token)
+        if self.chance(0.3):
+            os.makedirs(f"{machine.dir}/lost+found")
+        is_complete = False
+        if self.chance(0.5):
+            process = self.launch(*arguments)
+            # A restore that is killed before it has done anything cannot keep a node from starting.
+            until(lambda: process.poll() is not None or any(has_open(process, source) for source in sources),
+                  "the restore to begin", pause_s=0)
+            self.interrupt(process, 0.2)
+            is_complete = self.finish(process) is not None
+            if self.chance(0.6):
+                self.observe(machine, lambda: Cluster([machine], contents.copy()).read(machine, serializable=True))
+        # If the signal came too late to stop the restore, the directory is complete, and is rejected.
+        if not is_complete and self.run_ctl(*arguments) is None:
+            require("not empty" in self.stderr, "a restore failed", self.stderr)
+        return arguments
+
+    def restore(self, sources, contents, size):
+        """Replaces the cluster, which has ended, with one that is restored from backups or data directories."""
+        members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
+        # The members of a cluster derive its ID from the source and the peer URLs, so only a token can change it.
+        inputs = (*sources, *sorted(member.peer_url for member in members))
+        token = [f"--token={next(self.numbers)}"] if inputs in self.restored else []
+        self.restored.add(inputs)
+        for member in members:
+            member.initial = contents.acknowledged()
+            arguments = self.restore_member(member, sources, contents, token)
+        self.serve(self.form(members, contents))
+        self.repeatable.append((self.cluster, lambda _: self.run_ctl(*arguments)))
+
+    def step_restore_backup(self):
+        if not self.backups:
+            self.step_backup()
+        backup = self.random.choice(self.backups)
+        self.end_cluster()
+        self.restore([backup.path], backup.contents.copy(), 1 if backup.is_local else self.random.choice([1, 3, 3]))
+
+    # ---- the loss of a quorum ----
+
+    def lose_all_but(self, survivors, back_up=False):
+        """Ends the cluster. Returns the contents of the survivors, and the paths of their local backups."""
+        cluster = self.cluster
+        self.start(*survivors)
+        for survivor in survivors:
+            cluster.verify(survivor)
+        # A member stores its commit index with the next entry.
+        committed = max(survivor.served for survivor in survivors)
+        cluster.commit()
+        for survivor in survivors:
+            cluster.verify(survivor)
+        through = max(survivor.served for survivor in survivors)
+
+        voters = cluster.voters()
+        others = [member for member in cluster.running() if member not in survivors]
+        lost_voters = [voter for voter in voters if voter not in survivors]
+        self.note(f"kill {others}")
+        for member in others:
+            member.kill()
+        self.pause(0.3)  # The survivors may append entries that they cannot commit.
+        is_complete = len(lost_voters) < quorum(voters)
+        if back_up and is_complete:
+            through = max(cluster.contents.revisions[write] for write in cluster.contents.acknowledged())
+        paths = [self.back_up(survivor, "--local")[0] for survivor in survivors if back_up]
+        for survivor in survivors:
+            self.take_down(survivor)
+        if is_complete and not back_up:
+            through = math.inf
+            committed = math.inf if len(voters) == 1 else committed
+        if cluster.spare_voters(voters) + len(set(others) & set(voters)) >= 0 and self.chance(0.6):
+            self.note("the other members go on for a while, and give the same revisions to other writes")
+            self.count("(survivors left behind)")
+            self.start(*others)
+            for _ in range(3):
+                cluster.commit()
+        self.end_cluster()
+        return cluster.contents.copy(through, committed), paths
+
+    def step_restore_survivors(self):
+        members = self.cluster.members
+        survivors = self.random.sample(members, min(len(members), self.random.choice([1, 1, 2])))
+        contents, paths = self.lose_all_but(survivors, back_up=self.chance(0.4))
+        self.count("(restore of local backups)" if paths else "(restore of data directories)")
+        self.restore(paths or [survivor.dir for survivor in survivors], contents, 1)
+
+    def step_force_new_cluster(self):
+        survivor = self.random.choice(self.cluster.members)
+        if survivor.is_forced:  # The option works again only after a start without it.
+            survivor.kill()
+            survivor.is_forced = False
+        contents, _ = self.lose_all_but([survivor])
+        self.retired.remove((survivor, self.cluster))
+        survivor.is_forced = survivor.is_voter = True
+        survivor.has_assigned_id, survivor.served = False, 0
+        while self.chance(0.5):
+            self.start(survivor)
+            self.interrupt_node(survivor, 0.3)
+        survivor.initial = contents.acknowledged()
+        self.serve(self.form([survivor], contents))
+        survivor.is_forced = self.chance(0.5)  # An operator may forget to remove the option.
+
+    # ---- standbys ----
+
+    def at_standby(self, *args):
+        return ("-e", self.standby.endpoints(), "mirror", *args)
+
+    def stop_mirror(self):
+        if self.mirror:
+            self.interrupt(self.mirror, 0.3)
+            self.finish(self.mirror)
+            self.mirror = None
+
+    def interrupt_and_insist(self, cluster, *args):
+        if self.chance(0.4):
+            process = self.launch(*args)
+            self.interrupt(process, 0.1)
+            self.finish(process)
+        return self.insist(cluster, *args)
+
+    def step_mirror(self):
+        """Brings the standby up to date, and leaves a mirror running."""
+        self.stop_mirror()
+        source = ("--from", self.cluster.endpoints())
+        if not self.standby:
+            self.standby = self.bootstrap(self.random.choice([1, 1, 3]))
+            for member in self.standby.members:
+                self.standby.wait_for("cluster version 3", lambda: self.status(member)["node"]["cluster_version"] >= 3)
+        elif self.standby_source is not self.cluster:
+            process = self.launch(*self.at_standby(*source, "--once"))
+            require(self.finish(process) is None, "a standby followed another cluster", self.standby.members)
+            self.interrupt_and_insist(self.standby, *self.at_standby("demote", *source))
+        self.standby_source = self.cluster
+        self.interrupt_and_insist(self.standby, *self.at_standby(*source, "--once"))
+        self.mirror = self.launch(*self.at_standby(*source))
+        if self.chance(0.3):
+            victim = self.random.choice(self.standby.members)
+            self.take_down(victim)
+            self.start(victim)
+
+    def promote_standby(self, is_complete):
+        old, new = self.cluster, self.standby
+        command = self.at_standby("promote")
+        copied = self.interrupt_and_insist(new, *command)["source_revision"]
+        self.note(f"  source_revision {copied}")
+        self.stop_mirror()
+        new.contents = old.contents.copy() if is_complete else old.contents.copy(copied, at_most=copied)
+        new.contents.mirrored = copied
+        for member in new.members:
+            member.served, member.initial = 0, set()
+            new.verify(member)
+        self.serve(new)
+        self.repeatable.append((new, lambda via: self.run_ctl("-e", via.url, "mirror", "promote")))
+
+    def step_fail_over(self):
+        self.step_mirror()
+        self.pause(0.5)
+        self.end_cluster()
+        self.promote_standby(is_complete=False)
+        self.standby = None
+
+    def step_switch_over(self):
+        """Follows "Planned switchover" in deploy/docs/standby.md. The old primary becomes the standby."""
+        self.step_mirror()
+        old = self.cluster
+        self.start(*old.members)
+        self.interrupt_and_insist(old, "-e", old.endpoints(), "mirror", "demote", "--from", self.standby.endpoints())
+        self.stop_mirror()
+        self.interrupt_and_insist(self.standby, *self.at_standby("--from", old.endpoints(), "--once"))
+        self.load.stop()
+        self.repeatable.clear()
+        self.promote_standby(is_complete=True)
+        self.standby, self.standby_source = old, self.cluster
