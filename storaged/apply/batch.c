@@ -92,12 +92,15 @@ struct work {
     struct ms_err *err;
 };
 
-/* Applies the next entry, which holds a range command, in an engine batch of its own. */
+/* Applies the next entry, a range command or a revision bump, in an engine batch of its own. */
 static int apply_alone(struct apply *apply, struct work *work)
 {
+    const struct apply_entry *entry = &work->entries[work->done];
     bool has_result = false;
-    const int rc = apply_range_command(apply, &work->entries[work->done],
-                                       &work->results[*work->result_count], &has_result, work->err);
+    const int rc = apply_revision_bump_is_due(apply, entry)
+                       ? apply_revision_bump(apply, entry, work->err)
+                       : apply_range_command(apply, entry, &work->results[*work->result_count],
+                                             &has_result, work->err);
 
     if (rc == MS_OK) {
         *work->result_count += has_result;
@@ -143,13 +146,8 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
             if (rc != MS_OK) {
                 return rc;
             }
-        } else if (entry->type == MS_ENTRY_NORMAL) {
-            rc = apply_first_of_term(&step, entry->term);
-            if (rc != MS_OK) {
-                return rc;
-            }
         }
-        /* Any other entry is a configuration change, which apply_commit() stores. */
+        /* Any other entry is empty, or is a configuration change, which apply_commit() stores. */
         meta.applied = entry->index;
         meta.applied_term = entry->term;
         written += has_result;
@@ -161,6 +159,13 @@ static int apply_batch(struct apply *apply, struct work *work, size_t max,
     *work->result_count += written;
     work->done += taken;
     return MS_OK;
+}
+
+/* Returns true if a pending revision bump keeps `entry` out of a batch that has `count` entries. */
+static bool ends_batch(const struct apply *apply, const struct apply_entry *entry, size_t count)
+{
+    return apply_revision_bump_is_due(apply, entry) ||
+           (count > 0 && entry->index == apply->bump.confirmed_index + 1);
 }
 
 /*
@@ -189,7 +194,7 @@ static int apply_some(struct apply *apply, struct work *work)
             break;
         }
         estimate_entry(apply, entry, &estimate);
-        if (estimate.is_range) {
+        if (estimate.is_range || (apply->has_bump && ends_batch(apply, entry, count))) {
             break;
         }
         batch_size.operations += estimate.batch_size.operations;

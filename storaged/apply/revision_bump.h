@@ -1,81 +1,77 @@
 /*
- * Revision bump: ensures that a restored cluster never reuses a revision.
+ * Revision bump: makes the revision of a restored cluster jump (common/kv/revision_jump.h), at the
+ * same log entry and by the same amount on every member.
  *
- * A backup does not show which revisions were used after it was taken. If revisions simply
- * continued from the backup, one revision could refer to two different values. That would break
- * ETags, conditional writes and watch positions. The first revision after a restore is therefore
- * derived from the wall clock:
- *
- *   - Each restored node uses the time of its restore as its initial Raft term
+ *   - Each restored node uses the reading of the revision clock as its initial Raft term
  *     (revision_bump_first_term()). These terms can differ between nodes.
- *   - A metadata record marks the state as restored and holds the backup's last term.
- *   - The first entry with a higher term is the new cluster's first entry. All nodes see the same
- *     term in it, which is higher than the initial terms of a majority.
- *   - The revision jumps to that term times REVISION_BUMP_PER_TERM. All lower revisions are
- *     compacted, because it is unknown which of them were used.
+ *   - A metadata record (struct revision_bump) holds the last term of the old cluster's log.
+ *   - The first entry with a higher term is the new cluster's first entry. Its term is the clock
+ *     reading for the jump. All lower revisions are compacted.
  *
- * A later restore thus starts above all earlier revisions, provided that the cluster averaged fewer
- * than REVISION_BUMP_PER_TERM revisions per millisecond.
+ * Before that entry, the log can hold entries of the old cluster. They get their original
+ * revisions, because a transaction can compare the revision of an earlier write. An entry that is
+ * not known to be committed is called unconfirmed. The old cluster may have given its revision to
+ * another write, so the bump writes the keys that unconfirmed entries changed again, with new
+ * revisions in the same order. All other keys keep their revisions.
  *
- * If the backup's term or revision is already ahead of the clock, the operator must specify a
- * minimum revision. It is stored in the metadata record, and replaces the backup's revision if it
- * is higher.
+ * The old cluster's entries can include the bump of an earlier restore, so a state can have several
+ * records. They take effect in the order of their names. The columns are offset and size:
  *
- * Lua clients print at most 14 digits of a number. REVISION_BUMP_PER_TERM keeps revisions that
- * short until 2069. The larger factor REVISION_BUMP_LONG_PER_TERM applies if the backup's revision
- * is already longer (REVISION_BUMP_SHORT_END). It also applies when replaying a restore made by an
- * old build without version negotiation, because those builds used that factor.
+ *   name   0  1  ENGINE_RECORD_RESTORED
+ *          1  8  last_term, big-endian; absent if no other record precedes this one
+ *   value  0  8  last_term (all values are little-endian)
+ *          8  1  the format: 2, or 3 if there are unconfirmed entries
+ *          9  8  min_revision
+ *         17  8  confirmed_index, only in format 3
+ *         25  8  confirmed_revision, only in format 3
+ *
+ * Release 0.2.0 reads a single record of format 2. Builds before it wrote only last_term.
  */
 #ifndef METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 #define METASTORE_STORAGED_APPLY_REVISION_BUMP_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
+#include "common/err.h"
 #include "common/kv/kv.h"
-#include "common/kv/revision_clock.h"
-#include "common/le.h"
 #include "common/types.h"
 
-/*
- * After a restore from a backup, the revision is set to this factor times the new cluster's first
- * Raft term. A restore uses a timestamp in milliseconds as that term. The new revision therefore
- * exceeds every revision of the old cluster, provided that the old cluster averaged fewer than
- * REVISION_BUMP_PER_TERM revisions per millisecond.
- */
-#define REVISION_BUMP_PER_TERM      MS_REVISION_CLOCK_PER_MS
-#define REVISION_BUMP_LONG_PER_TERM UINT64_C(2048)
+#define REVISION_BUMP_NAME_BYTES_MAX  9
+#define REVISION_BUMP_VALUE_BYTES_MAX 33
 
-/* The lowest revision that has 15 decimal digits. */
-#define REVISION_BUMP_SHORT_END UINT64_C(100000000000000)
+/* A bump that has not taken place yet. */
+struct revision_bump {
+    raft_term last_term;   /* term of the old cluster's last entry */
+    bool follows_another;  /* true if the record of an earlier restore preceded this one */
+    uint64_t min_revision; /* the highest revision that the operator knows to be used, or 0 */
+    /* index of the last entry that is known to be committed, or 0 if all of them are */
+    raft_index confirmed_index;
+    /* the revision at confirmed_index, or the current revision until that entry is applied */
+    uint64_t confirmed_revision;
+};
+
+/* The metadata record of a bump. */
+struct revision_bump_record {
+    uint8_t name[REVISION_BUMP_NAME_BYTES_MAX];
+    size_t name_bytes;
+    uint8_t value[REVISION_BUMP_VALUE_BYTES_MAX];
+    size_t value_bytes;
+};
+
+/* Returns the metadata record that stores *bump. */
+struct revision_bump_record revision_bump_encode(const struct revision_bump *bump);
+
+/* Decodes a record whose name has name_bytes bytes. Returns MS_ECORRUPT if it is invalid. */
+int revision_bump_decode(size_t name_bytes, const uint8_t *value, size_t value_bytes,
+                         struct revision_bump *out, struct ms_err *err);
 
 /*
- * A restore normally derives the new revision from the clock. If that revision would not be higher
- * than the backup's revision, the restore instead uses the backup's revision plus this amount.
- */
-#define REVISION_BUMP_FALLBACK (UINT64_C(1) << 40)
-
-/*
- * Layout of the record that marks a restore from a backup. Its name is just the tag
- * ENGINE_RECORD_RESTORED. Its value holds a term, a format byte and the minimum revision. Builds
- * without cluster versions wrote a shorter value that holds only the term.
- */
-#define REVISION_BUMP_RECORD_BYTES     17
-#define REVISION_BUMP_OLD_RECORD_BYTES 8
-#define REVISION_BUMP_RECORD_FORMAT    2
-
-/*
- * Returns the first Raft term of a restored node. The term is normally derived from wall_ms, the
- * time of the restore (from ms_clock_wall_ms()). It is never lower than last_term, the term of the
- * backup's last entry.
+ * Returns the first Raft term of a node that is restored at the Unix time wall_ms. It is never
+ * lower than last_term, the term of the backup's last entry.
  */
 raft_term revision_bump_first_term(uint64_t wall_ms, raft_term last_term);
-
-/*
- * Returns the revision at which a restored cluster continues, given its first term and the backup's
- * revision.
- */
-uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
 
 /*
  * Returns true if a restore at time wall_ms can derive the cluster's first revision from the clock.
@@ -83,46 +79,5 @@ uint64_t revision_bump_next_revision(raft_term term, uint64_t revision);
  * `backup` is the store metadata in the backup.
  */
 bool revision_bump_follows_clock(uint64_t wall_ms, const struct ms_store_meta *backup);
-
-struct revision_bump_promotion {
-    uint64_t revision;        /* the standby's revision */
-    uint64_t source_revision; /* the source's highest known revision, or 0 */
-    /*
-     * True if the copy is complete. source_revision is then at least the source's revision at time
-     * synced_ms. Otherwise, synced_ms is only a time before source_revision was read.
-     */
-    bool is_complete;
-    uint64_t min_revision; /* value of `mirror promote --min-revision`, or 0 */
-    uint64_t synced_ms;
-    uint64_t wall_ms; /* the time of the promotion, at most MS_IMPORT_TIME_MS_MAX */
-};
-
-/*
- * Returns the revision at which a standby continues after its promotion. The result exceeds every
- * revision that the source cluster can have used since synced_ms, even if the source was restored
- * from a backup in the meantime. As for a restore, this assumes that the source averaged fewer than
- * REVISION_BUMP_PER_TERM revisions per millisecond.
- */
-uint64_t revision_bump_after_promotion(const struct revision_bump_promotion *promotion);
-
-/*
- * Encodes the value of ENGINE_RECORD_RESTORED, the metadata record that marks a state as just
- * restored from a backup.
- */
-static inline void revision_bump_encode_record(raft_term last_term, uint64_t min_revision,
-                                               uint8_t dst[REVISION_BUMP_RECORD_BYTES])
-{
-    ms_le_put_u64(dst, last_term);
-    dst[REVISION_BUMP_OLD_RECORD_BYTES] = REVISION_BUMP_RECORD_FORMAT;
-    ms_le_put_u64(dst + REVISION_BUMP_OLD_RECORD_BYTES + 1, min_revision);
-}
-
-/* Returns the minimum revision in a value of ENGINE_RECORD_RESTORED, or 0 if it has none. */
-static inline uint64_t revision_bump_record_min_revision(const uint8_t *value, size_t value_bytes)
-{
-    return value_bytes == REVISION_BUMP_RECORD_BYTES
-               ? ms_le_get_u64(value + REVISION_BUMP_OLD_RECORD_BYTES + 1)
-               : 0;
-}
 
 #endif

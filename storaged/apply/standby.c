@@ -13,8 +13,8 @@
 #include <sys/param.h>
 
 #include "common/be.h"
+#include "common/kv/revision_jump.h"
 #include "storaged/apply/private.h"
-#include "storaged/apply/revision_bump.h"
 
 #define PART_NAME_BYTES 5
 
@@ -362,16 +362,12 @@ static void promote(struct apply_step *step, const struct ms_import *import)
 {
     struct ms_standby *standby = &step->apply->standby;
     const struct ms_standby_position *position = &standby->position;
-    const struct revision_bump_promotion promotion = {
-        .revision = step->meta->revision,
-        .source_revision = MAX(position->revision, position->source_revision),
-        .is_complete = (position->flags & (MS_STANDBY_INCONSISTENT | MS_STANDBY_DEMOTED)) == 0,
-        .min_revision = import->floor,
-        .synced_ms = standby->synced_ms,
-        .wall_ms = import->mirror.time_ms,
-    };
+    const uint64_t highest = MAX(MAX(step->meta->revision, import->floor),
+                                 MAX(position->revision, position->source_revision));
+    const uint64_t clock_ms = ms_revision_clock_ms(import->mirror.time_ms);
 
-    apply_import_raise(step, revision_bump_after_promotion(&promotion));
+    /* A source that is restored in this millisecond continues at the jump itself. */
+    apply_import_raise(step, ms_revision_jump(clock_ms, highest) + 1);
     standby->role = MS_STANDBY_PROMOTED;
     standby->promoted_index = step->index;
     standby->epoch++;

@@ -17,8 +17,8 @@
 #include "common/be.h"
 #include "common/decimal.h"
 #include "common/file.h"
+#include "common/kv/revision_jump.h"
 #include "common/version.h"
-#include "storaged/apply/revision_bump.h"
 #include "storaged/engine/version_record.h"
 #include "storaged/etcd/bolt_reader.h"
 #include "storaged/etcd/member_files.h"
@@ -212,11 +212,11 @@ static int on_meta(void *ctx, struct etcd_bytes name, struct etcd_bytes value, s
     if (etcd_bytes_equal(name, ETCD_META_TERM)) {
         reader->database.records_every_index = true;
         /*
-         * Reject a huge term. A restore multiplies the term by REVISION_BUMP_LONG_PER_TERM to
+         * Reject a huge term. A restore multiplies the term by MS_REVISION_CLOCK_LONG_PER_MS to
          * compute the new revision, which must stay in range.
          */
         if (value.len_bytes == sizeof(uint64_t) &&
-            ms_be_get_u64(value.data) > ETCD_NUMBER_MAX / REVISION_BUMP_LONG_PER_TERM) {
+            ms_be_get_u64(value.data) > ETCD_NUMBER_MAX / MS_REVISION_CLOCK_LONG_PER_MS) {
             return ms_err_set(err, MS_ECORRUPT, 0, "the Raft term is too large");
         }
         return raise_to(&meta->applied_term, value, sizeof(uint64_t), err);

@@ -19,6 +19,9 @@
 #include "storaged/snapshot/log_suffix.h"
 #include "storaged/snapshot/writer.h"
 
+/* Maximum entry data fetched by one log read. */
+#define READ_BYTES (UINT64_C(1) << 20)
+
 struct extract {
     struct check check;
     struct snapshot_writer *writer;
@@ -39,6 +42,73 @@ static int write_out(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
     return MS_OK;
 }
 
+/* Returns true if member `self` commits entries without any other member. */
+static bool is_sole_voter(const struct ms_conf_state *conf, node_id self)
+{
+    bool is_voter = false;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        if ((conf->members[i].flags & (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING)) != 0) {
+            if (conf->members[i].id != self) {
+                return false;
+            }
+            is_voter = true;
+        }
+    }
+    return is_voter;
+}
+
+struct commit_scan {
+    raft_index last;
+    bool found_conf_change;
+};
+
+static bool scan_entry(void *ctx, const struct log_entry *entry)
+{
+    struct commit_scan *scan = ctx;
+
+    scan->last = entry->index;
+    scan->found_conf_change = entry->type != MS_ENTRY_NORMAL;
+    return !scan->found_conf_change;
+}
+
+/*
+ * Sets *out to an index up to which the log is committed, or to 0. The commit index in the log can
+ * lag. The entries of a sole voter, however, are committed as soon as they are durable, up to the
+ * next membership change. `info` describes the state that the log continues.
+ */
+static int find_committed(const struct check *check, const struct engine_snapshot_info *info,
+                          raft_index *out, struct ms_err *err)
+{
+    struct commit_scan scan = {.last = 0};
+    uint8_t encoded[MS_CONF_STATE_BYTES_MAX];
+    struct ms_conf_state conf;
+    size_t conf_bytes = 0;
+    int rc = log_store_conf(check->log, check->state.last_index, encoded, sizeof(encoded),
+                            &conf_bytes, &scan.last, err);
+
+    *out = 0;
+    if (rc == MS_ENOENT || (rc == MS_OK && scan.last < check->base)) {
+        scan.last = check->base;
+        rc = ms_conf_state_decode(info->conf, info->conf_bytes, &conf);
+    } else if (rc == MS_OK) {
+        rc = ms_conf_state_decode(encoded, conf_bytes, &conf);
+    } else {
+        return rc;
+    }
+    if (rc != MS_OK || !is_sole_voter(&conf, check->options->config->id)) {
+        return MS_OK; /* A node that has only begun to join has no configuration. */
+    }
+    while (rc == MS_OK && !scan.found_conf_change && scan.last < check->state.last_index) {
+        const struct log_store_range range = {
+            .low = scan.last + 1, .high = check->state.last_index + 1, .max_bytes = READ_BYTES};
+
+        rc = log_store_entries(check->log, &range, scan_entry, &scan, err);
+    }
+    *out = scan.last;
+    return rc;
+}
+
 /*
  * Writes the snapshot header and the log suffix (the log entries after the state's applied index).
  * Sets *next to the sink that receives the state's content.
@@ -48,13 +118,18 @@ static int begin(void *ctx, const struct snapshot_summary *summary, struct engin
 {
     struct extract *extract = ctx;
     struct engine_snapshot_info info = summary->info;
-    int rc = snapshot_log_suffix_base(extract->check.log, &info, err);
+    raft_index committed;
+    int rc = find_committed(&extract->check, &info, &committed, err);
 
+    if (rc == MS_OK) {
+        rc = snapshot_log_suffix_base(extract->check.log, &info, err);
+    }
     if (rc == MS_OK) {
         rc = snapshot_writer_begin(extract->writer, &info, summary->engine_name, err);
     }
     snapshot_writer_sink(extract->writer, next);
-    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, &info, next, err) : rc;
+    return rc == MS_OK ? snapshot_log_suffix_write(extract->check.log, &info, committed, next, err)
+                       : rc;
 }
 
 /*

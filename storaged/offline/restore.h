@@ -1,9 +1,10 @@
 /*
  * Creates the data directory of a new cluster's node from a backup.
  *
- * A backup is a snapshot (snapshot/format.h). The restored node has a log that begins immediately
- * after that snapshot. The node has the same keys, history, revision and stored operation results
- * as the backup, but a new cluster membership. It also gets a new cluster ID. All nodes that are
+ * A backup is a snapshot (snapshot/format.h), which can include later log entries
+ * (snapshot/log_suffix.h). The restored node gets that snapshot with a new cluster membership, and
+ * a log with those entries. It applies them when it starts, and its revision then jumps
+ * (storaged/apply/revision_bump.h). The node also gets a new cluster ID. All nodes that are
  * restored from the same file with the same membership get the same new ID.
  */
 #ifndef METASTORE_STORAGED_OFFLINE_RESTORE_H
@@ -40,6 +41,9 @@ struct restore_options {
      * raising the revision (storaged/apply/revision_bump.h). min_revision must then be 0.
      */
     bool keep_revision;
+    /* An entry that another member knows to be committed, or 0. The backup need not contain it. */
+    raft_index commit_index;
+    raft_term commit_term;
     /*
      * Optional callback that receives the number of backup bytes read so far. Returning false
      * cancels the restore with MS_EAGAIN.
@@ -57,8 +61,8 @@ uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, c
 
 /*
  * Durably writes the restored snapshot and log. The caller creates the node directory and removes
- * that directory after an error. *summary describes the backup, with the revision and key count
- * after replaying its log suffix (replay.h). *cluster_id is set to the new cluster's ID. Errors:
+ * that directory after an error. *summary describes the backup. *cluster_id is set to the new
+ * cluster's ID. Errors:
  *
  *   MS_ECORRUPT      the backup is corrupt or does not match options->digest
  *   MS_EINVAL        the backup is empty: no entry was ever applied

@@ -21,6 +21,7 @@
 struct suffix_writer {
     const struct engine_sink *sink;
     uint64_t created_ms;
+    raft_index committed;
     uint32_t cluster_version; /* The version in the backup's header. */
     raft_index next;
     uint8_t *value; /* Growable buffer for the value of the backup record that is being written. */
@@ -83,7 +84,8 @@ static bool write_entry(void *ctx, const struct log_entry *entry)
     }
     encode_name(entry->index, name);
     ms_le_put_u64(suffix_writer->value, entry->term);
-    ms_le_put_u64(suffix_writer->value + 8, suffix_writer->created_ms);
+    ms_le_put_u64(suffix_writer->value + 8,
+                  entry->index <= suffix_writer->committed ? 0 : suffix_writer->created_ms);
     if (data_bytes > 0) {
         memcpy(suffix_writer->value + HEADER_BYTES, entry->data, data_bytes);
     }
@@ -100,10 +102,11 @@ static int overwritten(struct ms_err *err)
 }
 
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
-                              const struct engine_sink *sink, struct ms_err *err)
+                              raft_index committed, const struct engine_sink *sink,
+                              struct ms_err *err)
 {
     struct suffix_writer suffix_writer = {.sink = sink,
-                                          .created_ms = ms_clock_wall_ms(),
+                                          .created_ms = MAX(ms_clock_wall_ms(), 1),
                                           .cluster_version = info->cluster_version,
                                           .next = info->meta.applied + 1,
                                           .err = err};
@@ -112,6 +115,7 @@ int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapsho
     int rc = MS_OK;
 
     log_store_state(log, &before);
+    suffix_writer.committed = MAX(committed, before.hard_state.commit);
     while (rc == MS_OK && suffix_writer.next <= before.last_index) {
         const struct log_store_range range = {
             .low = suffix_writer.next, .high = before.last_index + 1, .max_bytes = READ_BYTES};
@@ -234,6 +238,6 @@ int snapshot_log_suffix_decode(const uint8_t *name, size_t name_bytes, const uin
                   .type = MS_ENTRY_NORMAL,
                   .data_bytes = (uint32_t)(value_bytes - HEADER_BYTES),
                   .data = value + HEADER_BYTES},
-        .created_ms = ms_le_get_u64(value + 8)};
+        .is_committed = ms_le_get_u64(value + 8) == 0};
     return MS_OK;
 }

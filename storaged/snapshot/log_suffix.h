@@ -7,11 +7,14 @@
  * all other records:
  *
  *   name   0 1 ENGINE_RECORD_LOG_SUFFIX, 1 8 index, big-endian
- *   value  0 8 term, 8 8 time of the backup (milliseconds since 1970), 16 . data
+ *   value  0 8 term, 8 8 zero if the entry is known to be committed, 16 . data
+ *
+ * For other entries, the second field holds the time of the backup in Unix milliseconds, which
+ * release 0.2.0 needs.
  *
  * Membership changes and the first entry of each term are stored without data, because they are
  * meaningless to a restored cluster. A restore does not copy any log suffix record into the engine.
- * Instead, it applies the log entry in each record (offline/replay.h).
+ * Instead, it appends the entries to the new log (offline/restore.h).
  */
 #ifndef METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
 #define METASTORE_STORAGED_SNAPSHOT_LOG_SUFFIX_H
@@ -41,18 +44,20 @@ int snapshot_log_suffix_base(struct log_store *log, struct engine_snapshot_info 
 
 /*
  * Writes to `sink` the durable log entries that come after the applied index recorded in *info.
- * Prepare *info with snapshot_log_suffix_base() first. May be called from any thread.
+ * Prepare *info with snapshot_log_suffix_base() first. The entries up to `committed`, or up to the
+ * log's commit index if that is higher, are marked as committed. May be called from any thread.
  *
  * Returns MS_EAGAIN if a leader overwrote the end of the log during the call, or if an entry needs
  * a higher cluster version than the one in *info. Also returns any error from the log or the sink.
  */
 int snapshot_log_suffix_write(struct log_store *log, const struct engine_snapshot_info *info,
-                              const struct engine_sink *sink, struct ms_err *err);
+                              raft_index committed, const struct engine_sink *sink,
+                              struct ms_err *err);
 
 /* A decoded log suffix record. entry.data points into the record's value. */
 struct snapshot_log_suffix_entry {
     struct log_entry entry;
-    uint64_t created_ms;
+    bool is_committed; /* False if that is unknown. */
 };
 
 /* Returns true if a backup record with this name holds a log entry. */

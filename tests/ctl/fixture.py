@@ -19,6 +19,8 @@ CTL, NODE = os.environ["MS_CTL"], os.environ["MS_BINARY"]
 TIMEOUT_S = 60
 LIVENESS_DEADLINE = "20s" if os.environ.get("SAN") else "2s"  # a sanitizer slows the workers down
 FAILED, USAGE, NOT_FOUND, CONDITION, UNAVAILABLE, UNKNOWN, COMPACTED, LOST = range(1, 9)
+# Options that together cover both engines and both log stores.
+STORAGES = [[]] + [["--storage=rocksdb", "--raft-log=rocksdb"]] * (os.environ.get("ROCKSDB") != "0")
 DEAD_URL = "http://127.0.0.1:1"
 
 needs_etcd = unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd is not installed")

@@ -6,7 +6,7 @@ import time
 
 from fixture import CTL, ApiCase, Process, until
 
-# See common/kv/revision_clock.h.
+# See common/kv/revision_jump.h.
 REVISION_EPOCH_S = 1577836800
 REVISIONS_PER_S = 64000
 

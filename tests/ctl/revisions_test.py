@@ -1,10 +1,12 @@
 """Revisions across recoveries, imports, promotions and restores."""
 import os
 import pathlib
+import re
 import shutil
+import subprocess
 import tempfile
 
-from fixture import free_ports, suspend, until
+from fixture import CTL, STORAGES, Process, free_ports, suspend, until
 from mirror_fixture import REVISIONS_PER_S, MirrorCase, revision_by_clock
 
 
@@ -51,19 +53,58 @@ class Revisions(MirrorCase):
         imported = self.put("/0")
         self.assertGreater(imported, at_source)
 
-        # The import leaves a margin above the source, which the clock covers in one second.
-        until(lambda: revision_by_clock() > imported)
         self.restore(source="early")
         self.assertGreater(self.put("/1"), imported)
 
-    def test_writes_from_the_log_get_revisions_above_the_minimum(self):
+    def test_a_minimum_revision_applies_only_to_new_writes(self):
         minimum = revision_by_clock() + 10**12
         self.node, = self.start_cluster(1)
-        self.put("/k")
+        committed = self.put("/k")
         self.restore(f"--min-revision={minimum}")
-        recovered = self.json("get", "/k")[0]["mod_revision"]
-        self.assertGreater(recovered, minimum)
-        self.assertGreater(self.put("/k"), recovered)
+        self.assertEqual(self.json("get", "/k")[0]["mod_revision"], committed)
+        self.assertGreater(self.put("/k"), minimum)
+
+    def test_a_single_node_keeps_all_revisions_through_a_series_of_recoveries(self):
+        for storage in STORAGES:
+            self.node, = self.start_cluster(1, *storage)
+            for step, stop in enumerate([self.kill, Process.stop, self.kill]):
+                self.put(f"/{step}")
+                last = self.put("/shared")
+                before = self.json("list")
+                stop(self.node)
+                self.kill(self.node)
+                pathlib.Path(self.node.socket).with_name("force-new-cluster").unlink(missing_ok=True)
+                self.node = self.restart(self.node, "--force-new-cluster")
+                self.assertEqual(self.json("list"), before)
+                self.assertGreater(self.status()["node"]["revision"], last)
+            self.restore(*storage)
+            self.assertEqual(self.json("list"), before)
+            self.kill(self.node)
+            shutil.rmtree(f"{self.dir}/restored")
+
+    def test_a_survivor_of_three_keeps_all_revisions(self):
+        for storage, is_killed in zip(STORAGES * 2, [True, False, False, True]):
+            self.node, *others = self.start_cluster(3, *storage)
+            self.wait_for_cluster_version(2, self.node.socket)
+            self.put("/a")
+            self.put("/b")
+            before = self.json("-e", self.node.url, "list")
+            if is_killed:
+                until(self.has_saved_its_commit_index)
+            else:
+                self.node.stop()
+            for node in self.node, *others:
+                self.kill(node)
+            self.node = self.restart(self.node, "--force-new-cluster")
+            self.assertEqual(self.json("-e", self.node.url, "list"), before)
+
+    def has_saved_its_commit_index(self):
+        """Checks a copy of the running node's files."""
+        copy = tempfile.mkdtemp(dir=self.dir)
+        subprocess.run(["cp", "-a", os.path.dirname(self.node.socket), copy], stderr=subprocess.DEVNULL)
+        report = subprocess.run([CTL, "check", f"{copy}/1"], capture_output=True, text=True).stdout
+        shutil.rmtree(copy)
+        return re.search(r"entries \d+ to (\d+),.* commit \1,", report)
 
     def test_writes_from_the_log_keep_their_revisions_on_request(self):
         self.node, = self.start_cluster(1)
@@ -74,48 +115,48 @@ class Revisions(MirrorCase):
         self.assertEqual(self.put("/k"), second + 1)
 
     def restore_members(self, source, directory, count):
-        """Restores all members of a new cluster. Returns their options and the revisions of their data."""
+        """Restores and starts all members of a new cluster."""
         peers = "--cluster=" + ",".join(f"http://127.0.0.1:{port}" for port in free_ports(count))
         options = [[f"--id={number}", f"--data-dir={self.dir}/{directory}", peers] for number in range(1, count + 1)]
-        return options, [self.json("restore", source, *each)[0]["revision"] for each in options]
+        for each in options:
+            self.ctl("restore", source, *each)
+            self.assertEqual(self.stderr, "")
+        return self.start_cluster(count, "--liveness-deadline=10m", "--election-timeout=1000", each=options)
 
     def back_up_an_uncommitted_write(self, path):
-        """Takes a local backup of a restored cluster that cannot commit. Returns the cluster's revision."""
+        """Takes a local backup of a restored cluster that cannot commit. Returns its last committed revision."""
         self.node, = self.start_cluster(1)
         self.wait_until_users_are_supported()
         self.ctl("backup", "first")
         self.kill(self.node)
-        options, _ = self.restore_members("first", "pair", 2)
-        nodes = self.start_cluster(2, "--liveness-deadline=10m", "--election-timeout=1000", each=options)
+        nodes = self.restore_members("first", "pair", 2)
         revision = self.put("/committed")
         sockets = [f"{self.dir}/pair/{number}/admin.sock" for number in (1, 2)]
         leader = self.json("-S", sockets[0], "status")[0]["node"]["leader"] - 1
         self.node = nodes[leader]
         workers = self.json("-S", sockets[1 - leader], "status")[0]["workers"]
         suspend(next(worker["pid"] for worker in workers if worker["name"] == "storaged"))
-        self.connect().request("PUT", "/uncommitted", "v")
+        self.connect().request("PUT", "/uncommitted?ttl=600", os.urandom(10000))
 
         def backup_has_the_write():
             pathlib.Path(path).unlink(missing_ok=True)
             self.ctl("-S", sockets[leader], "backup", path, "--local")
-            restored, = self.json("restore", path, "--keep-revision", "--data-dir", tempfile.mkdtemp(dir=self.dir))
-            return restored["revision"] > revision
+            return os.path.getsize(path) > 10000
         until(backup_has_the_write)
         return revision
 
-    def test_writes_from_a_local_backup_get_revisions_above_those_of_the_old_cluster(self):
-        at_backup = self.back_up_an_uncommitted_write(f"{self.dir}/local")
-        reachable = revision_by_clock()
-        until(lambda: revision_by_clock() - reachable > reachable - at_backup)
-
-        reachable = revision_by_clock()
-        _, (recovered,) = self.restore_members("local", "one", 1)
-        self.assertGreater(recovered, reachable - REVISIONS_PER_S // 1000)
-        self.assertEqual(self.stderr, "")
-
-        _, revisions = self.restore_members("local", "two", 2)
-        self.assertEqual(revisions[0], revisions[1])
-        self.assertIn(f"revisions up to {revisions[0]}, which the old cluster may also have used", self.stderr)
+    def test_only_the_uncommitted_writes_of_a_local_backup_get_new_revisions(self):
+        committed = self.back_up_an_uncommitted_write(f"{self.dir}/local")
+        for count in 1, 2:
+            reachable = revision_by_clock()
+            nodes = self.restore_members("local", f"new-{count}", count)
+            first, *others = (self.json("-e", node.url, "list") for node in nodes)
+            self.assertEqual(others, [first] * (count - 1))
+            self.assertEqual(first[0]["mod_revision"], committed)
+            self.assertGreater(first[1]["create_revision"], reachable - REVISIONS_PER_S // 1000)
+            self.assertEqual((first[1]["mod_revision"], first[1]["version"]), (first[1]["create_revision"], 1))
+            self.ctl("lease", "revoke", str(first[1]["lease"]))
+            self.assertEqual(self.json("list"), first[:1])
 
     def test_the_promotion_of_a_restored_standby_does_not_pass_the_clock(self):
         self.start_pair()

@@ -168,18 +168,12 @@ Test(survivor, replayed_conditional_writes_keep_their_outcome)
         node_start(&node, NULL);
         ASSERT_STATUS(http_get(client, "/k", &response), 200);
         assert_body("second");
-        cr_assert_gt(http_revision(&response), second, "a replayed write must get a new revision");
-        cr_assert(round == 0 || http_revision(&response) - second < UINT32_MAX,
-                  "revision jumps must not accumulate");
+        cr_assert_eq(http_revision(&response), second, "a committed write must keep its revision");
         ASSERT_STATUS(put_if("third", http_revision(&response)), 204);
     }
     node_finish(&node);
 }
 
-/*
- * A restore gives new revisions to the writes that it replays from the log. Their keys must stay
- * attached to their leases.
- */
 Test(survivor, lease_of_a_replayed_key_can_be_revoked)
 {
     char survivor[FILES_PATH_BYTES];
@@ -327,8 +321,6 @@ static void kill_restore_at(const struct stage *stage)
 Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
 {
     static const struct stage stages[] = {
-        {"memory/data.mdb", 0},
-        {"memory/data.mdb", LARGE_VALUES * LARGE_VALUE_BYTES},
         {"snap", 0},
         {"wal", 0},
     };

@@ -25,7 +25,6 @@
 #include "common/exit_codes.h"
 #include "common/file.h"
 #include "common/identity_file.h"
-#include "common/kv/revision_clock.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/admin/file_owner.h"
@@ -407,51 +406,35 @@ static int build_data_dir(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-/* Prints a note that the restore included log entries that were not known to be committed. */
+/* Prints a note on the log entries that the node will apply when it starts. */
 static int print_recovered_entries(const struct restore *restore)
 {
-    const struct ms_offline_response *info = &restore->source.info;
+    const struct ms_offline_response *info = &restore->event;
+    int done = printf("entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; the "
+                      "node adds their writes to these keys when it starts\n",
+                      info->index + 1, info->last_index, restore->source.name);
 
-    return printf("entries %" PRIu64 " to %" PRIu64 " were recovered from the log of %s; they "
-                  "may have been acknowledged and are now committed\nany later writes are "
-                  "lost, unless another surviving member has them\n",
-                  info->index + 1, info->last_index, restore->source.name);
-}
-
-/*
- * Returns true if the old cluster can have reached the revisions that the restore gave to writes
- * from the log. For several members, those revisions are derived from the time of the backup. The
- * old cluster's revision can have advanced since then, but not faster than the revision clock.
- */
-static bool may_have_reached_recovered_revisions(const struct restore *restore)
-{
-    const uint64_t at_backup = restore->source.info.revision;
-    const uint64_t recovered = restore->event.revision;
-    const uint64_t now = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
-
-    return restore->request.conf.member_count > 1 && recovered > at_backup && now > recovered &&
-           now - recovered >= recovered - at_backup;
+    if (done >= 0 && info->commit_index < info->last_index) {
+        done = printf("entries %" PRIu64 " to %" PRIu64 " are not known to be committed, but may "
+                      "have been acknowledged; their writes are kept%s\n",
+                      info->commit_index + 1, info->last_index,
+                      restore->request.keep_revision != 0 ? "" : " and get new revisions");
+    }
+    return done < 0
+               ? done
+               : printf("any later writes are lost, unless another surviving member has them\n");
 }
 
 static void warn_about_reused_revisions(const struct restore *restore)
 {
-    if (restore->request.min_revision != 0 || restore->request.keep_revision != 0) {
-        return;
-    }
-    if (restore->event.is_ahead_of_clock != 0) {
+    if (restore->request.min_revision == 0 && restore->request.keep_revision == 0 &&
+        restore->event.is_ahead_of_clock != 0) {
         (void)fprintf(stderr,
                       "warning: the revision or term of %s is ahead of this machine's clock, so "
                       "revisions from an earlier restore may be reused; if this data was restored "
                       "before, restore it again with --min-revision set to the highest revision "
                       "that clients may have seen\n",
                       restore->source.name);
-    } else if (may_have_reached_recovered_revisions(restore)) {
-        (void)fprintf(stderr,
-                      "warning: the writes that were recovered from the log have revisions up to "
-                      "%" PRIu64 ", which the old cluster may also have used if it kept running "
-                      "after the backup; in that case, restore the backup as a single member, and "
-                      "add the other members afterwards\n",
-                      restore->event.revision);
     }
 }
 
@@ -522,6 +505,8 @@ static int run(struct restore *restore, struct ms_err *err)
         (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s",
                        restore->token);
         restore->request.digest = restore->source.info.digest;
+        restore->request.commit_index = restore->source.info.commit_index;
+        restore->request.commit_term = restore->source.info.commit_term;
         restore->request.min_revision = restore->arguments->number[OPTION_MIN_REVISION];
         restore->request.keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
         rc = build_data_dir(restore, err);

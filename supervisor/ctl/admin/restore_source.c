@@ -58,6 +58,7 @@ static int extract(const struct restore_source_env *env, struct ms_offline_reque
     if (rc == MS_OK) {
         request->work = MS_OFFLINE_EXTRACT;
         request->data_was_used = info.was_used;
+        request->config.id = info.id;
         request->config.storage = info.storage;
         request->config.raft_log = info.raft_log;
         (void)snprintf(request->config.node_dir, sizeof(request->config.node_dir), "%s", node_dir);
@@ -239,6 +240,11 @@ static int compare(struct source *next, struct source *best, struct ms_err *err)
 
         *best = *next;
         *next = worse;
+    }
+    /* A source with a shorter log can still know of more committed entries. */
+    if (next->info.commit_index > best->info.commit_index) {
+        best->info.commit_index = next->info.commit_index;
+        best->info.commit_term = next->info.commit_term;
     }
     ms_file_close(next->fd);
     return rc;

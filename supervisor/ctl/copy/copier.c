@@ -98,8 +98,18 @@ int copier_check_distinct(struct copier *copier, struct ms_err *err)
 static int read_source_revision(struct copier *copier, uint64_t *revision, struct ms_err *err)
 {
     struct page now;
-    const int rc = copy_source_probe(&copier->source, &now, err);
+    int rc = copy_source_probe(&copier->source, &now, err);
 
+    if (rc == MS_OK && copier->sink.floor == 0) {
+        const struct copy_source target = {copier->sink.client, copier->source.prefix};
+        struct page before;
+
+        rc = copy_source_probe(&target, &before, err);
+        copy_sink_resume(&copier->sink, now.revision, before.revision);
+    }
+    if (rc != MS_OK) {
+        return rc;
+    }
     *revision = now.revision;
     copier->sink.position.source_revision = now.revision;
     copy_sink_stay_above(&copier->sink, now.revision);

@@ -6,15 +6,11 @@
 
 #include "common/clock.h"
 #include "common/kv/command.h"
-#include "common/kv/revision_clock.h"
+#include "common/kv/revision_jump.h"
 #include "supervisor/ctl/copy/auth_calls.h"
 
-/*
- * The target's revision is raised to a minimum (the floor) that lies above the source's revision.
- * The floor is rounded to a multiple of this number, so that it rarely changes as the source's
- * revision grows. A resumed import thus chooses the same floor as before.
- */
-#define FLOOR_STEP UINT64_C(1000000000)
+/* A target that is this far ahead of the source has made its revision jump in an earlier run. */
+#define RESUME_LEAD_MIN UINT64_C(1000000000)
 
 /* Maximum size of the keys and values in one write. This is below the default request limit. */
 #define WRITE_BYTES_MAX ((size_t)1 << 20)
@@ -22,22 +18,18 @@
 /* Maximum length of a key in an error message. */
 #define SHOWN_BYTES_MAX 200
 
+void copy_sink_resume(struct copy_sink *sink, uint64_t source_revision, uint64_t target_revision)
+{
+    /* The earlier floor is unknown, but a lower one has no effect. */
+    if (target_revision > source_revision + RESUME_LEAD_MIN) {
+        sink->floor = source_revision + (target_revision - source_revision) / 2;
+    }
+}
+
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision)
 {
-    const uint64_t floor = (source_revision / FLOOR_STEP + 2) * FLOOR_STEP;
-    const uint64_t by_clock = ms_revision_clock_ms(ms_clock_wall_ms()) * MS_REVISION_CLOCK_PER_MS;
-    /*
-     * Keep the target's revision close to by_clock, the revision that a restore would derive from
-     * the current time. If the target were far above by_clock, restoring a backup would move its
-     * revision backward. `floor` can be hours ahead of the clock, so use a lower value unless the
-     * source itself is that far ahead.
-     */
-    const bool must_follow_clock = floor > by_clock && source_revision < by_clock + FLOOR_STEP;
-
-    if (!must_follow_clock) {
-        sink->floor = MAX(sink->floor, floor);
-    } else if (sink->floor <= source_revision) {
-        sink->floor = MAX(by_clock, source_revision + 1000 * MS_REVISION_CLOCK_PER_MS);
+    if (sink->floor <= source_revision) {
+        sink->floor = ms_revision_jump(ms_revision_clock_ms(ms_clock_wall_ms()), source_revision);
     }
 }
 

@@ -29,8 +29,14 @@ struct copy_sink {
 #define COPY_SINK_LAG_UNKNOWN UINT64_MAX
 
 /*
+ * Keeps a copy that is resumed from raising the target's revision again, which would end the
+ * target's watches. Call this function before the first copy_sink_stay_above().
+ */
+void copy_sink_resume(struct copy_sink *sink, uint64_t source_revision, uint64_t target_revision);
+
+/*
  * Makes the next write raise the target's revision above source_revision, the source's current
- * revision. The target normally gets a margin of at least a billion revisions.
+ * revision, if that is necessary (common/kv/revision_jump.h).
  */
 void copy_sink_stay_above(struct copy_sink *sink, uint64_t source_revision);
 

@@ -2,8 +2,8 @@
  * Tests the mirror actions of MS_COMMAND_IMPORT with every engine.
  */
 #include "common/kv/import.h"
+#include "common/kv/revision_jump.h"
 #include "common/version.h"
-#include "storaged/apply/revision_bump.h"
 #include "tests/unit/storaged/op_fixture.h"
 
 #define FLOOR     1000
@@ -134,34 +134,29 @@ Test(apply_standby, staged_keys_appear_in_one_revision_or_never)
     for_each_engine(run_staging);
 }
 
-Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_the_clock)
+static void run_promotions(struct machine *m)
 {
-    const uint64_t restored = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
-    struct revision_bump_promotion promotion = {.revision = FLOOR,
-                                                .source_revision = FLOOR,
-                                                .is_complete = true,
-                                                .synced_ms = NOW_MS - 1000,
-                                                .wall_ms = NOW_MS};
+    const uint64_t by_clock = ms_revision_clock_ms(NOW_MS) * MS_REVISION_CLOCK_PER_MS;
+    const struct ms_import_mirror ahead = {
+        .action = MS_MIRROR_WRITE,
+        .epoch = 4,
+        .position = {.source_id = SOURCE_ID, .source_revision = 2 * by_clock}};
+    struct ms_store_meta meta;
 
-    cr_assert_gt(revision_bump_after_promotion(&promotion), restored);
-    promotion.revision = 2 * restored;
-    promotion.source_revision = promotion.revision;
-    cr_assert_gt(revision_bump_after_promotion(&promotion),
-                 promotion.revision + 1000 * REVISION_BUMP_PER_TERM);
-    promotion.wall_ms = 0;
-    cr_assert_gt(revision_bump_after_promotion(&promotion), promotion.revision);
+    prepare(m);
+    cr_assert_eq(act(m, MS_MIRROR_FORCE_PROMOTE, 0, 0, NULL), MS_RESULT_OK);
+    engine_meta(m->engine, &meta);
+    cr_assert_eq(meta.revision, by_clock + 1);
+
+    cr_assert_eq(act(m, MS_MIRROR_DEMOTE, 0, 0, NULL), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_ATTACH, 3, 0, NULL), MS_RESULT_OK);
+    cr_assert_eq(apply_mirror(m, ahead, NULL), MS_RESULT_OK);
+    cr_assert_eq(act(m, MS_MIRROR_PROMOTE, 0, 0, NULL), MS_RESULT_OK);
+    engine_meta(m->engine, &meta);
+    cr_assert_gt(meta.revision, 2 * by_clock + MS_REVISION_JUMP_MARGIN);
 }
 
-Test(apply_standby, an_incomplete_copy_is_promoted_by_the_clock_unless_it_is_ahead)
+Test(apply_standby, a_promotion_passes_the_clock_and_a_source_that_is_ahead_of_the_clock)
 {
-    const uint64_t by_clock = revision_bump_next_revision(revision_bump_first_term(NOW_MS, 0), 1);
-    struct revision_bump_promotion promotion = {
-        .revision = by_clock - 1, .synced_ms = NOW_MS - 1000, .wall_ms = NOW_MS};
-
-    cr_assert_eq(revision_bump_after_promotion(&promotion), by_clock + 1);
-    promotion.source_revision = by_clock - 1;
-    cr_assert_eq(revision_bump_after_promotion(&promotion), by_clock + 1);
-    promotion.source_revision = by_clock + 1;
-    cr_assert_gt(revision_bump_after_promotion(&promotion),
-                 by_clock + 1000 * REVISION_BUMP_PER_TERM);
+    for_each_engine(run_promotions);
 }

@@ -6,14 +6,12 @@
 
 #include <poll.h>
 
-#include "common/clock.h"
-#include "common/kv/state_check.h"
 #include "common/version.h"
-#include "storaged/apply/revision_bump.h"
 #include "tests/timeouts.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
-#define ENTRIES 3
+#define ENTRIES          3
+#define LONG_LOG_ENTRIES 100000
 
 static struct log_store *open_log(const struct site *site)
 {
@@ -91,80 +89,55 @@ static int extract(struct site *site, struct ms_err *cause)
     return rc;
 }
 
-static void read_restored_header(const struct site *site, struct engine_snapshot_info *out)
+/* Returns the state of the log that results from restoring the node's directory. */
+static struct log_state extract_and_restore(struct site *site)
 {
-    struct snapshot_files *files;
-    struct snapshot_file file;
-    char path[400];
-
-    (void)snprintf(path, sizeof(path), "%s/" NODE_DIR_SNAPSHOTS, site->node_dir);
-    MUST(snapshot_files_open(path, &files, err));
-    MUST(snapshot_files_get(files, 0, &file));
-    MUST(snapshot_files_info(files, &file, out, err));
-    snapshot_files_close(files);
-}
-
-Test(extract, restore_applies_the_extracted_log_suffix)
-{
-    static struct engine_snapshot_info info;
-    static struct site site;
     struct log_store *store;
     struct log_state state;
     uint64_t cluster_id;
 
-    site_init(&site, &memory_kind);
-    MUST(site_restore(&site, &cluster_id, err));
-    append_entries(&site, ENTRIES, true);
-    MUST(extract(&site, err));
-    MUST(site_check_backup(&site, err));
-    MUST(site_restore(&site, &cluster_id, err));
-    cr_assert(site_check(&site, true), "%s", site_findings_text(&site));
-
-    store = open_log(&site);
+    MUST(extract(site, err));
+    MUST(site_check_backup(site, err));
+    MUST(site_restore(site, &cluster_id, err));
+    cr_assert(site_check(site, true), "%s", site_findings_text(site));
+    store = open_log(site);
     log_store_state(store, &state);
-    cr_assert_eq(state.snapshot_index, state.last_index);
-    cr_assert_eq(state.last_index, site.meta.applied + ENTRIES);
-    cr_assert_eq(state.hard_state.commit, state.last_index);
-    cr_assert_geq(state.hard_state.term, state.last_term);
     log_store_destroy(store);
-
-    /*
-     * The restored cluster must continue at a much higher revision than the backup's. It must not
-     * reuse the revisions just above the backup's, because the old cluster might have used them for
-     * other changes.
-     */
-    read_restored_header(&site, &info);
-    cr_assert_gt(info.meta.revision, site.meta.revision + 1000000);
-    cr_assert_eq(info.meta.keys, site.meta.keys + ENTRIES - 1,
-                 "every entry except the second must add a key");
-    site_fini(&site);
+    return state;
 }
 
-/* The writes of this log are replayed faster than the revision clock advances. */
-Test(extract, restore_of_a_long_log_continues_at_the_revision_clock)
+Test(extract, only_a_sole_voter_has_committed_entries_beyond_its_commit_index)
 {
-    static struct engine_snapshot_info info;
+    static struct site site;
+
+    for (uint32_t voters = 1; voters <= 2; voters++) {
+        struct log_state state;
+        uint64_t cluster_id;
+
+        site_init(&site, &memory_kind);
+        site.conf.member_count = voters;
+        site.config.id = site.conf.members[0].id;
+        MUST(site_restore(&site, &cluster_id, err));
+        append_entries(&site, ENTRIES, true);
+        state = extract_and_restore(&site);
+        cr_assert_eq(state.snapshot_index, site.meta.applied);
+        cr_assert_eq(state.last_index, site.meta.applied + ENTRIES);
+        cr_assert_geq(state.hard_state.term, state.last_term);
+        /* The second entry is a membership change, after which another voter may be needed. */
+        cr_assert_eq(state.hard_state.commit, site.meta.applied + (voters == 1 ? 2 : 0));
+        site_fini(&site);
+    }
+}
+
+Test(extract, a_log_of_several_segments_is_restored)
+{
     static struct site site;
     uint64_t cluster_id;
-    struct log_store *store;
-    struct log_state state;
 
-#ifdef __SANITIZE_ADDRESS__
-    cr_skip_test("under AddressSanitizer, a replay is slower than the revision clock");
-#endif
     site_init(&site, &memory_kind);
     MUST(site_restore(&site, &cluster_id, err));
-    append_entries(&site, 1500 * REVISION_BUMP_PER_TERM, false);
-    MUST(extract(&site, err));
-    MUST(site_check_backup(&site, err));
-    MUST(site_restore(&site, &cluster_id, err));
-
-    store = open_log(&site);
-    log_store_state(store, &state);
-    log_store_destroy(store);
-    read_restored_header(&site, &info);
-    cr_assert_eq(revision_bump_next_revision(state.hard_state.term, info.meta.revision),
-                 state.hard_state.term * REVISION_BUMP_PER_TERM);
+    append_entries(&site, LONG_LOG_ENTRIES, false);
+    cr_assert_eq(extract_and_restore(&site).last_index, site.meta.applied + LONG_LOG_ENTRIES);
     site_fini(&site);
 }
 
@@ -278,26 +251,6 @@ Test(extract, unknown_entry_fails_the_check_and_the_restore)
     assert_not_understood(data, ms_command_encoded_bytes(&raise), "requires cluster version 77");
     memset(data, 0x7f, sizeof(data));
     assert_not_understood(data, sizeof(data), "does not know the command in log entry");
-}
-
-Test(extract, replay_rejects_a_command_that_precedes_its_cluster_version)
-{
-    static struct site site;
-    const struct ms_check check = {.count = 1};
-    uint8_t data[MS_COMMAND_HEADER_BYTES + MS_CHECK_BYTES_MAX];
-    const struct ms_command command = {.kind = MS_COMMAND_STATE_CHECK,
-                                       .body_bytes =
-                                           ms_check_encode(&check, data + MS_COMMAND_HEADER_BYTES)};
-    uint64_t cluster_id;
-    struct ms_err cause;
-
-    ms_command_encode_header(&command, data);
-    restore_and_append(&site, data, ms_command_encoded_bytes(&command));
-    MUST(extract(&site, err));
-    MUST(site_check_backup(&site, err));
-    cr_assert_eq(site_restore(&site, &cluster_id, &cause), MS_EVERSION);
-    cr_assert_not_null(strstr(cause.text, "cannot apply log entry"), "%s", cause.text);
-    site_fini(&site);
 }
 
 Test(extract, fails_without_a_valid_log_or_state)

@@ -6,7 +6,7 @@
 
 #include <openssl/evp.h>
 
-#include "storaged/apply/revision_bump.h"
+#include "common/kv/revision_jump.h"
 #include "storaged/snapshot/sha256_trailer.h"
 #include "tests/engine_hash.h"
 #include "tests/unit/storaged/offline/fixture.h"
@@ -166,8 +166,8 @@ Test(restore, revisions_continue_in_an_unused_range)
         apply_destroy(apply);
         close_copy(&site, engine);
     }
-    cr_assert_gt(revisions[0], site.meta.revision + REVISION_BUMP_FALLBACK);
-    cr_assert_gt(revisions[1], revisions[0] + REVISION_BUMP_PER_TERM);
+    cr_assert_gt(revisions[0], site.meta.revision + MS_REVISION_JUMP_MARGIN);
+    cr_assert_gt(revisions[1], revisions[0] + MS_REVISION_CLOCK_PER_MS);
     site_fini(&site);
 }
 
