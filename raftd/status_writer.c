@@ -138,6 +138,7 @@ void status_writer_update(struct status_writer *status_writer,
      */
     bool sole_voter = basic->sole_voter && basic->state == RAFT_STATE_LEADER &&
                       basic->term_committed && inputs->conf_applied;
+    bool has_joined = status->has_joined != 0 || (inputs->is_member && inputs->conf_applied);
 
     REPLACE(status->self, basic->id, changed);
     REPLACE(status->leader, basic->lead, changed);
@@ -156,6 +157,7 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->role, role, changed);
     REPLACE(status->is_learner, basic->is_learner ? 1u : 0u, changed);
     REPLACE(status->sole_voter, sole_voter ? 1u : 0u, changed);
+    REPLACE(status->has_joined, has_joined ? 1u : 0u, changed);
     REPLACE(status->log_full, inputs->log_full ? 1u : 0u, changed);
     REPLACE(status->log_stalled, inputs->log_stalled ? 1u : 0u, changed);
     REPLACE(status->quorum_stalled, inputs->quorum_stalled ? 1u : 0u, changed);

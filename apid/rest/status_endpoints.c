@@ -39,6 +39,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .storaged_down_ms = store.storaged_down_ms,
         .storaged_unavailable_ms = store.storaged_silent_ms,
         .down_limit_ms = rest->down_limit_ms,
+        .is_joining = store_is_joining(rest->store),
     };
     if (store.has_raft) {
         /*

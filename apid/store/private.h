@@ -105,6 +105,7 @@ struct store {
     /* the latest health_expires_ns seen on the status page, where a new raftd resets it to 0 */
     struct ms_instant raftd_status_expires_at;
     bool has_caught_up; /* see store_has_caught_up() */
+    bool has_joined;    /* see store_is_joining() */
 
     struct barrier barrier;
     struct view view;

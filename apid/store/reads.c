@@ -198,11 +198,16 @@ static void cancel(struct store_call *call)
 static const struct store_call_kind reads_kind = {
     .timeout_status = STORE_READ_TIMEOUT, .detach = detach, .extend = extend, .cancel = cancel};
 
+static bool may_be_stale(struct store *store, const struct store_read_request *req)
+{
+    return req->serializable && (req->op == NULL || !store_is_joining(store));
+}
+
 static enum barrier_wait check(struct store *store, const struct store_read_request *req,
                                raft_index *index)
 {
     return req->history != NULL ? barrier_check_from(&store->barrier, req->history->index, index)
-                                : barrier_check(&store->barrier, req->serializable, index);
+                                : barrier_check(&store->barrier, may_be_stale(store, req), index);
 }
 
 /*
@@ -267,7 +272,7 @@ void store_read(struct store *store, struct store_read_request *req)
             wait == BARRIER_FOR_INDEX ? STORE_STAGE_READ_INDEX : STORE_STAGE_APPLY_WAIT;
     }
     holds_add_pending(store, req);
-    req->gate.serializable = req->serializable;
+    req->gate.serializable = may_be_stale(store, req);
     if (req->history != NULL) {
         req->gate.from = req->history->index != 0 ? req->history->index : 1;
     }

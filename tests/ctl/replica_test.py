@@ -76,6 +76,20 @@ class Replicas(ApiCase):
         self.assertIn("TTL(60)", self.execute(*etcdctl, "lease", "keep-alive", "--once", lease))
         self.assertEqual(self.execute(*etcdctl, "lock", "name", "echo", "held"), "held\n")
 
+    def test_a_replica_that_has_not_joined_serves_no_local_read(self):
+        port, peer_port = free_ports(2)
+        peer = f"http://127.0.0.1:{peer_port}"
+        self.node = self.start_server(NODE, "--id=2", "--join", f"--port={port}", f"--cluster={self.peers[0]},{peer}",
+                                      f"--memory-dir={self.dir}", "--heartbeat-interval=20", "--election-timeout=200",
+                                      f"--liveness-deadline={LIVENESS_DEADLINE}")
+        self.node.url = f"127.0.0.1:{port}"
+        self.send("GET", "/old?consistency=serializable", status=503)
+        self.call("kv/range", key=b64("/old"), serializable=True, status=503)
+        self.send("GET", "/readyz/serializable_read", status=503)
+        self.ctl("-S", self.voter.socket, "member", "add", "2", peer, "--learner")
+        until(lambda: self.probe(self.node, "/readyz/serializable_read") == "ok")
+        self.assertEqual(self.send("GET", "/old?consistency=serializable"), b"before")
+
     def test_without_the_voters(self):
         self.node = self.add_replica(election_timeout_ms=200)
         # apid notices that the replica has caught up only while there is a leader. A v3 call makes it check.
