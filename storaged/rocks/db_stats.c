@@ -38,6 +38,11 @@ bool rocks_has_backlog(struct rocks *db, size_t cf)
     return files >= BACKLOG_FILES || property(db, cf, "rocksdb.num-immutable-mem-table") > 1;
 }
 
+uint64_t rocks_last_sequence(struct rocks *db)
+{
+    return db->lib.get_latest_sequence_number(db->db);
+}
+
 void rocks_stats(struct rocks *db, struct rocks_stats *out)
 {
     rocksdb_perfcontext_t *thread = db->lib.perfcontext_create();

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "storaged/log/salvage.h"
 #include "storaged/log/store.h"
 
 struct rocks_log_options {
@@ -49,5 +50,8 @@ size_t rocks_log_batch_bytes_for(uint64_t max_request_bytes);
  */
 int rocks_log_open(const struct rocks_log_options *options, struct log_store **out,
                    struct ms_err *err);
+
+/* The log_salvage_reader for the directory of a RocksDB log store. */
+int rocks_log_salvage_read(const char *directory, struct log_salvage *salvage, struct ms_err *err);
 
 #endif

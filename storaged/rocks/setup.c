@@ -68,6 +68,11 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     return rc == MS_EUNAVAILABLE ? MS_EIO : rc;
 }
 
+int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, struct ms_err *err)
+{
+    return rocks_log_salvage_read(directory, salvage, err);
+}
+
 /* Converts the value of the compression option to enum rocks_compression. */
 static enum rocks_compression compression_of(uint32_t option)
 {

@@ -13,6 +13,7 @@
 #include "common/ipc/metrics.h"
 #include "storaged/engine/engine.h"
 #include "storaged/engine/state_dir.h"
+#include "storaged/log/salvage.h"
 #include "storaged/log/store.h"
 
 /* Counter values at the last metrics update. */
@@ -29,6 +30,9 @@ struct rocks_setup_counters {
 /* Opens the RocksDB log store in `directory`. Returns the errors of rocks_log_open(). */
 int rocks_setup_open_log(const struct ms_config *config, const char *directory,
                          struct log_store **out, struct ms_err *err);
+
+/* The log_salvage_reader for the directory of a RocksDB log store. */
+int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, struct ms_err *err);
 
 /* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
@@ -54,6 +58,13 @@ static inline int rocks_setup_open_log(const struct ms_config *config, const cha
     (void)out;
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support",
                       directory);
+}
+
+static inline int rocks_setup_read_log(const char *directory, struct log_salvage *salvage,
+                                       struct ms_err *err)
+{
+    (void)salvage;
+    return rocks_setup_open_log(NULL, directory, NULL, err);
 }
 
 static inline int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,

@@ -16,11 +16,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/dir.h"
 #include "common/file.h"
 #include "common/le.h"
@@ -182,31 +185,143 @@ bool rocks_torn_write_find(const uint8_t *data, size_t len_bytes, enum rocks_tor
     return true;
 }
 
+/*
+ * Returns the offset at which to resume after the invalid record at `at`. Trying every offset would
+ * be unsafe, because client data can look like a record.
+ */
+static size_t resume_after(const struct log_bytes *log, size_t at)
+{
+    if (at + HEADER_BYTES <= log->len_bytes) {
+        const size_t end = at + HEADER_BYTES + ms_le_get_u16(log->data + at + 4);
+
+        if (end < block_end(at) && record_end(log, end) != 0) {
+            return end;
+        }
+    }
+    return block_end(at);
+}
+
+int rocks_wal_read_writes(const uint8_t *data, size_t len_bytes, rocks_wal_write_visit *visit,
+                          void *ctx, struct ms_err *err)
+{
+    struct log_bytes log = {.data = data, .len_bytes = len_bytes};
+    uint8_t *write = malloc(len_bytes + 1);
+    size_t write_bytes = 0;
+    bool is_in_write = false;
+    int rc = MS_OK;
+
+    if (write == NULL) {
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to read a RocksDB log file");
+    }
+    init_crc(&log);
+    for (size_t at = 0; rc == MS_OK && at < len_bytes; at = next_record(at)) {
+        const size_t end = record_end(&log, at);
+
+        if (end == 0 || begins_write(&log, at) == is_in_write) {
+            rc = visit(ctx, NULL, 0, err);
+            is_in_write = false;
+        }
+        if (end != 0 && begins_write(&log, at)) {
+            is_in_write = true;
+            write_bytes = 0;
+        }
+        if (rc == MS_OK && is_in_write) {
+            memcpy(write + write_bytes, data + at + HEADER_BYTES, end - at - HEADER_BYTES);
+            write_bytes += end - at - HEADER_BYTES;
+            is_in_write = data[at + 6] == RECORD_FIRST || data[at + 6] == RECORD_MIDDLE;
+            rc = is_in_write ? MS_OK : visit(ctx, write, write_bytes, err);
+        }
+        at = end != 0 ? end : resume_after(&log, at);
+    }
+    if (rc == MS_OK && is_in_write) {
+        rc = visit(ctx, NULL, 0, err);
+    }
+    free(write);
+    return rc;
+}
+
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/*
- * Stores in `name` the name of the non-empty RocksDB log file with the highest number, or "" if
- * there is no such file.
+/* The numbers of the non-empty write-ahead log files in a directory, in ascending order. */
+struct log_files {
+    uint64_t *numbers;
+    size_t count;
+    size_t capacity;
+};
+
+static void log_name(uint64_t number, char name[NAME_BYTES])
+{
+    (void)snprintf(name, NAME_BYTES, "%06" PRIu64 LOG_SUFFIX, number);
+}
+
+/* The caller must free files->numbers, even on failure. */
+static int list_logs(int dir_fd, struct log_files *files, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(dir_fd, ".");
+    int rc = MS_OK;
+
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        const uint64_t number = strtoull(dir.name, NULL, 10);
+        char name[NAME_BYTES];
+        struct stat st;
+
+        log_name(number, name);
+        if (strcmp(name, dir.name) != 0 ||
+            (fstatat(dir_fd, name, &st, 0) == 0 && st.st_size == 0)) {
+            continue;
+        }
+        if (MS_ARRAY_RESERVE(&files->numbers, &files->capacity, files->count + 1) != MS_OK) {
+            rc = ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to list RocksDB's files");
+        } else {
+            files->numbers[files->count++] = number;
+        }
+    }
+    if (files->count > 0) {
+        qsort(files->numbers, files->count, sizeof(*files->numbers), ms_array_compare_u64);
+    }
+    return ms_dir_close(&dir, rc, "of the database", err);
+}
+
+int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, void *ctx,
+                         struct ms_err *err)
+{
+    const int dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct log_files files = {0};
+    int rc;
+
+    if (dir_fd < 0) {
+        return ms_err_set(err, MS_EIO, errno, "cannot open %s", directory);
+    }
+    rc = list_logs(dir_fd, &files, err);
+    for (size_t i = 0; rc == MS_OK && i < files.count; i++) {
+        struct disk_content content;
+        char name[NAME_BYTES];
+
+        log_name(files.numbers[i], name);
+        rc = disk_io_read_readable(dir_fd, name, UINT64_MAX, &content, err);
+        if (rc == MS_OK) {
+            rc = visit(ctx, name, &content, err);
+            free(content.data);
+        }
+    }
+    free(files.numbers);
+    (void)close(dir_fd);
+    return rc;
+}
+
+/* Stores in `name` the name of the newest non-empty write-ahead log file, or "" if there is none.
  */
 static int newest_log(int dir_fd, char name[NAME_BYTES], struct ms_err *err)
 {
-    struct ms_dir dir = ms_dir_open(dir_fd, ".");
-    unsigned long long newest = 0;
+    struct log_files files = {0};
+    const int rc = list_logs(dir_fd, &files, err);
 
     name[0] = '\0';
-    while (ms_dir_next(&dir)) {
-        char *end;
-        unsigned long long number = strtoull(dir.name, &end, 10);
-        struct stat st;
-
-        if (end != dir.name && strcmp(end, LOG_SUFFIX) == 0 && number >= newest &&
-            strlen(dir.name) < NAME_BYTES &&
-            fstatat(dir_fd, dir.name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_size > 0) {
-            newest = number;
-            memcpy(name, dir.name, strlen(dir.name) + 1);
-        }
+    if (files.count > 0) {
+        log_name(files.numbers[files.count - 1], name);
     }
-    return ms_dir_close(&dir, MS_OK, "of the database", err);
+    free(files.numbers);
+    return rc;
 }
 
 /*

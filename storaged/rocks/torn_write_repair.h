@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "storaged/disk/io.h"
 
 /*
  * Rule for recognizing a torn write. The rule depends on how many writes can have been unsynced
@@ -60,5 +61,27 @@ int rocks_torn_write_repair(const char *directory, enum rocks_torn_write_rule ru
  */
 int rocks_torn_write_detect(const char *directory, enum rocks_torn_write_rule rule, bool *torn,
                             struct ms_err *err);
+
+/* Receives one write, or an empty one in place of damaged records. An error ends the reading. */
+typedef int rocks_wal_write_visit(void *ctx, const uint8_t *data, size_t len_bytes,
+                                  struct ms_err *err);
+
+/*
+ * Calls `visit` for the writes in the contents of a write-ahead log file, and resumes after damaged
+ * records. Returns MS_ENOMEM or the error of `visit`.
+ */
+int rocks_wal_read_writes(const uint8_t *data, size_t len_bytes, rocks_wal_write_visit *visit,
+                          void *ctx, struct ms_err *err);
+
+/* Receives the name and the readable content of a file. An error ends the reading. */
+typedef int rocks_wal_file_visit(void *ctx, const char *name, const struct disk_content *content,
+                                 struct ms_err *err);
+
+/*
+ * Calls `visit` for each write-ahead log file in `directory`, oldest first. Returns the errors of
+ * disk_io_read_readable() and of `visit`.
+ */
+int rocks_wal_read_files(const char *directory, rocks_wal_file_visit *visit, void *ctx,
+                         struct ms_err *err);
 
 #endif

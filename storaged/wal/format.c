@@ -63,6 +63,11 @@ int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_er
     return MS_OK;
 }
 
+uint64_t wal_header_salt(const uint8_t *block)
+{
+    return ms_le_get_u64(block + 24);
+}
+
 /*
  * Writes a record's header and zeros its padding. The caller writes the body at dst +
  * WAL_RECORD_HEADER_BYTES.
@@ -180,6 +185,15 @@ bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint
     *number = ms_le_get_u64(start + 24);
     *len_bytes = WAL_BATCH_HEADER_BYTES + payload_bytes;
     return true;
+}
+
+bool wal_batch_resembles(const uint8_t *start, const struct wal_header *segment, uint64_t number)
+{
+    const int matches = (ms_le_get_u32(start + WAL_BATCH_MAGIC_AT) == WAL_BATCH_MAGIC) +
+                        (ms_le_get_u64(start + 16) == segment->sequence) +
+                        (number != 0 && ms_le_get_u64(start + 24) == number);
+
+    return matches >= 2;
 }
 
 bool wal_batch_valid(const uint8_t *batch, size_t len_bytes, const struct wal_header *segment)

@@ -133,6 +133,9 @@ void wal_header_encode(const struct wal_header *header, uint8_t *block);
  */
 int wal_header_decode(const uint8_t *block, struct wal_header *out, struct ms_err *err);
 
+/* Returns the salt field of a segment header, without verifying the header. */
+uint64_t wal_header_salt(const uint8_t *block);
+
 /*
  * Encodes a CHECKPOINT record at `dst` and returns its size. Like all wal_put_*() functions, this
  * requires wal_record_bytes(body size) bytes at `dst`.
@@ -166,6 +169,12 @@ size_t wal_batch_finish(uint8_t *batch, size_t payload_bytes, const struct wal_h
  */
 bool wal_batch_peek(const uint8_t *start, const struct wal_header *segment, uint64_t *number,
                     size_t *len_bytes);
+
+/*
+ * Returns true if the bytes at `start` look like the header of batch `number` of this segment, even
+ * if one of its fields is damaged. A header from an earlier use of the file does not.
+ */
+bool wal_batch_resembles(const uint8_t *start, const struct wal_header *segment, uint64_t number);
 
 /*
  * Returns true if the batch's checksum is correct. len_bytes is the length of header plus payload.

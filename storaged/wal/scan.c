@@ -116,32 +116,28 @@ int wal_scan_batch(struct wal_window *window, const struct wal_header *segment, 
     return MS_OK;
 }
 
-/* Sets *torn if the block at `offset`, where the log ends, shows signs of an incomplete write. */
-static int scan_is_torn(struct wal_window *window, const struct wal_header *segment,
-                        uint64_t offset, bool *torn, struct ms_err *err)
+bool wal_scan_was_written(const uint8_t *block, const struct wal_header *segment, uint64_t number)
 {
     static const uint8_t zeros[WAL_BLOCK_BYTES];
+
+    return segment->recycled ? wal_batch_resembles(block, segment, number)
+                             : memcmp(block, zeros, WAL_BLOCK_BYTES) != 0;
+}
+
+/* Sets *torn if the file is too short, or shows signs of a write where the log ends. */
+static int scan_is_torn(struct wal_window *window, const struct wal_header *segment,
+                        const struct wal_tail_range *range, bool *torn, struct ms_err *err)
+{
     const uint8_t *block;
-    uint64_t number;
-    size_t len_bytes;
     int rc;
 
-    *torn = false;
-    if (offset >= window->file_bytes) {
-        *torn = window->file_bytes < segment->size_bytes;
+    *torn = window->file_bytes < segment->size_bytes;
+    if (range->offset >= window->file_bytes) {
         return MS_OK;
     }
-    rc = wal_window_get(window, offset, WAL_BLOCK_BYTES, &block, err);
-    if (rc == MS_OK) {
-        /*
-         * Check for a torn write. In a new file, any nonzero byte here indicates one. A recycled
-         * file is full of stale data, so nonzero bytes prove nothing. In such a file, only a batch
-         * header that belongs to this segment indicates a torn write. A file that is too short also
-         * counts as torn.
-         */
-        *torn = wal_batch_peek(block, segment, &number, &len_bytes) ||
-                (!segment->recycled && memcmp(block, zeros, WAL_BLOCK_BYTES) != 0) ||
-                window->file_bytes < segment->size_bytes;
+    rc = wal_window_get(window, range->offset, WAL_BLOCK_BYTES, &block, err);
+    if (rc == MS_OK && wal_scan_was_written(block, segment, range->number)) {
+        *torn = true;
     }
     return rc;
 }
@@ -152,7 +148,7 @@ int wal_scan_tail(struct wal_window *window, const struct wal_header *segment,
 {
     struct wal_batch batch;
     bool torn;
-    int rc = scan_is_torn(window, segment, range->offset, &torn, err);
+    int rc = scan_is_torn(window, segment, range, &torn, err);
 
     if (rc != MS_OK) {
         return rc;

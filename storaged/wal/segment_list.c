@@ -50,7 +50,7 @@ static int compare_sequences(const void *left, const void *right)
     return a->header.sequence < b->header.sequence ? -1 : a->header.sequence > b->header.sequence;
 }
 
-static int list_directory(struct wal_segment_list *list, const char *path, struct ms_err *err)
+int wal_segment_list_names(const char *path, struct wal_segment_list *list, struct ms_err *err)
 {
     struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
     int rc = MS_OK;
@@ -162,7 +162,7 @@ static int read_first_blocks(const struct wal_disk *disk, struct wal_segment_fil
 int wal_segment_list_read(const struct wal_disk *disk, const char *path,
                           struct wal_segment_list *list, struct ms_err *err)
 {
-    int rc = list_directory(list, path, err);
+    int rc = wal_segment_list_names(path, list, err);
 
     for (size_t i = 0; rc == MS_OK && i < list->count; i++) {
         rc = read_first_blocks(disk, &list->files[i], err);

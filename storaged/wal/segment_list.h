@@ -35,6 +35,12 @@ struct wal_segment_list {
 int wal_segment_list_open_dir(const char *path, int *out_fd, struct ms_err *err);
 
 /*
+ * Lists the WAL directory without opening the segments, so only their sequence numbers are set.
+ * Returns MS_EINVAL for an unexpected file. The caller must free the list even on failure.
+ */
+int wal_segment_list_names(const char *path, struct wal_segment_list *list, struct ms_err *err);
+
+/*
  * Lists the WAL directory and reads the header and checkpoint record of every segment. `path` and
  * disk->dir_fd must refer to the same directory. Returns MS_EINVAL for an unexpected file or an
  * unsupported format, and MS_ECORRUPT for a corrupt header or checkpoint record. `err` includes the

@@ -1,0 +1,266 @@
+/*
+ * Reads and writes the log mark.
+ */
+#include "storaged/log/mark.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "common/file.h"
+#include "common/le.h"
+#include "common/log.h"
+#include "common/node_files.h"
+#include "storaged/disk/io.h"
+
+#define NAME        MS_NODE_FILE_LOG_MARK
+#define NEW_NAME    MS_NODE_FILE_LOG_MARK ".new"
+#define MAGIC       UINT64_C(0x314b4d474f4c534d)
+#define SLOTS       2
+#define CHECKSUM_AT (LOG_MARK_RECORD_BYTES - 8)
+
+static void encode(const struct log_mark_record *record, uint8_t dst[LOG_MARK_RECORD_BYTES])
+{
+    const uint64_t numbers[CHECKSUM_AT / 8] = {
+        MAGIC,
+        record->writes,
+        record->data_id,
+        record->term,
+        record->vote,
+        record->end.term,
+        record->end.index,
+        record->loss.end.term,
+        record->loss.end.index,
+        record->loss.doubt_term,
+        record->generation,
+        record->flags,
+        record->boot,
+    };
+
+    for (size_t i = 0; i < CHECKSUM_AT / 8; i++) {
+        ms_le_put_u64(dst + 8 * i, numbers[i]);
+    }
+    ms_le_put_u64(dst + CHECKSUM_AT, XXH3_64bits(dst, CHECKSUM_AT));
+}
+
+bool log_mark_decode(const uint8_t *bytes, struct log_mark_record *out)
+{
+    if (ms_le_get_u64(bytes) != MAGIC ||
+        ms_le_get_u64(bytes + CHECKSUM_AT) != XXH3_64bits(bytes, CHECKSUM_AT)) {
+        return false;
+    }
+    *out = (struct log_mark_record){
+        .writes = ms_le_get_u64(bytes + 8),
+        .data_id = ms_le_get_u64(bytes + 16),
+        .term = ms_le_get_u64(bytes + 24),
+        .vote = ms_le_get_u64(bytes + 32),
+        .end = {.term = ms_le_get_u64(bytes + 40), .index = ms_le_get_u64(bytes + 48)},
+        .loss = {.end = {.term = ms_le_get_u64(bytes + 56), .index = ms_le_get_u64(bytes + 64)},
+                 .doubt_term = ms_le_get_u64(bytes + 72)},
+        .generation = ms_le_get_u64(bytes + 80),
+        .flags = ms_le_get_u64(bytes + 88),
+        .boot = ms_le_get_u64(bytes + 96),
+    };
+    return true;
+}
+
+/* Returns a number that changes when the machine restarts, or 0 if the kernel does not say. */
+static uint64_t current_boot(void)
+{
+    const int fd = open(LOG_MARK_BOOT_ID_FILE, O_RDONLY | O_CLOEXEC);
+    char text[64];
+    const ssize_t len_bytes = fd >= 0 ? ms_file_read(fd, text, sizeof(text)) : -1;
+
+    ms_file_close(fd);
+    return len_bytes > 0 ? XXH3_64bits(text, (size_t)len_bytes) : 0;
+}
+
+static int open_node_dir(const struct log_mark *mark, int *out_fd, struct ms_err *err)
+{
+    *out_fd = open(mark->node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return *out_fd >= 0 ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", mark->node_dir);
+}
+
+static void choose_slot(struct log_mark *mark, const struct disk_content *content, uint64_t data_id)
+{
+    unsigned valid = 0;
+
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        const size_t at = (size_t)slot * DISK_BLOCK_BYTES;
+        struct log_mark_record record;
+
+        if (at + LOG_MARK_RECORD_BYTES > content->len_bytes ||
+            !log_mark_decode(content->data + at, &record) ||
+            (data_id != 0 && record.data_id != data_id)) {
+            continue;
+        }
+        if (valid++ == 0 || record.writes > mark->record.writes) {
+            mark->record = record;
+            mark->slot = SLOTS - 1 - slot;
+        }
+    }
+    mark->is_known = valid > 0;
+    mark->is_intact = valid == SLOTS;
+}
+
+int log_mark_load(const char *node_dir, uint64_t data_id, struct log_mark *out, struct ms_err *err)
+{
+    struct log_mark mark = {.record.data_id = data_id, .node_dir = node_dir, .fd = -1};
+    struct ms_err cause = {.status = MS_OK};
+    struct disk_content content = {0};
+    int dir_fd = -1;
+    int rc = open_node_dir(&mark, &dir_fd, &cause);
+
+    if (rc == MS_OK) {
+        rc = disk_io_read_readable(dir_fd, NAME, SLOTS * DISK_BLOCK_BYTES, &content, &cause);
+        (void)close(dir_fd);
+    }
+    if (rc != MS_OK && cause.sys_errno != ENOENT) {
+        return ms_err_set(err, rc, 0, "%s", cause.text);
+    }
+    choose_slot(&mark, &content, data_id);
+    free(content.data);
+    mark.is_exact =
+        mark.is_intact && ((mark.record.flags & LOG_MARK_CLOSED) != 0 ||
+                           (mark.record.boot != 0 && mark.record.boot == current_boot()));
+    if (!mark.is_exact) {
+        /* A write before log_mark_start() must not make the mark look exact. */
+        mark.record.boot = 0;
+        log_mark_set_flag(&mark, LOG_MARK_CLOSED, false);
+    }
+    *out = mark;
+    return MS_OK;
+}
+
+static bool write_slot(struct log_mark *mark)
+{
+    uint8_t bytes[LOG_MARK_RECORD_BYTES];
+
+    mark->record.writes++;
+    encode(&mark->record, bytes);
+    return ms_file_write_at(mark->fd, bytes, sizeof(bytes), (off_t)mark->slot * DISK_BLOCK_BYTES);
+}
+
+/* Makes the record durable in one slot, and copies it to the other, which gets the next writes. */
+static bool write_both_slots(struct log_mark *mark)
+{
+    if (!write_slot(mark) || fdatasync(mark->fd) != 0) {
+        return false;
+    }
+    mark->synced_flags = mark->record.flags;
+    mark->slot = SLOTS - 1 - mark->slot;
+    return write_slot(mark);
+}
+
+static bool create_file(struct log_mark *mark, int dir_fd)
+{
+    mark->fd = openat(dir_fd, NEW_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    mark->slot = 0;
+    return mark->fd >= 0 && write_both_slots(mark) && fdatasync(mark->fd) == 0 &&
+           renameat(dir_fd, NEW_NAME, dir_fd, NAME) == 0;
+}
+
+static bool open_file(struct log_mark *mark, int dir_fd)
+{
+    mark->fd = ms_file_open(dir_fd, NAME, O_WRONLY);
+    /* The newer slot must be durable before the older one is overwritten. */
+    return mark->fd >= 0 && fdatasync(mark->fd) == 0 && write_both_slots(mark);
+}
+
+int log_mark_sync(struct log_mark *mark, struct ms_err *err)
+{
+    int dir_fd = -1;
+    int rc;
+
+    if (mark->fd >= 0) {
+        return write_both_slots(mark) ? MS_OK : DISK_IO_ERROR(err, "cannot write " NAME);
+    }
+    rc = open_node_dir(mark, &dir_fd, err);
+    if (rc != MS_OK) {
+        return rc;
+    }
+    if (!(mark->is_intact ? open_file(mark, dir_fd) : create_file(mark, dir_fd)) ||
+        fsync(dir_fd) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot write %s/" NAME, mark->node_dir);
+        ms_file_close(mark->fd);
+        mark->fd = -1;
+        (void)unlinkat(dir_fd, NEW_NAME, 0);
+    }
+    (void)close(dir_fd);
+    return rc;
+}
+
+/* Copies the state of the log. Returns true if the term or the vote has changed. */
+static bool follow(struct log_mark_record *record, const struct log_state *log)
+{
+    const bool has_changed =
+        record->term != log->hard_state.term || record->vote != log->hard_state.vote;
+
+    record->term = log->hard_state.term;
+    record->vote = log->hard_state.vote;
+    record->end = log_state_end(log);
+    return has_changed;
+}
+
+int log_mark_start(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
+{
+    struct ms_err cause = {.status = MS_OK};
+    int rc;
+
+    (void)follow(&mark->record, log);
+    mark->record.boot = current_boot();
+    mark->record.flags &= LOG_MARK_HAS_PEERS;
+    rc = log_mark_sync(mark, &cause);
+    if (rc == MS_ENOSPC && (!mark->is_known || cause.sys_errno == EROFS)) {
+        ms_log_err(MS_LOG_WARN, "a damaged log cannot be repaired until the next start", &cause);
+        return MS_OK;
+    }
+    mark->is_started = rc == MS_OK;
+    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", cause.text);
+}
+
+static int write_running(struct log_mark *mark, bool must_sync, struct ms_err *err)
+{
+    if (!mark->is_started || (must_sync ? write_both_slots(mark) : write_slot(mark))) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EIO, errno, "cannot write %s/" NAME, mark->node_dir);
+}
+
+int log_mark_prepare(struct log_mark *mark, struct ms_log_position position, struct ms_err *err)
+{
+    if (!ms_log_position_before(position, mark->record.end)) {
+        return MS_OK;
+    }
+    mark->record.end = position;
+    return write_running(mark, true, err);
+}
+
+int log_mark_advance(struct log_mark *mark, const struct log_state *log, struct ms_err *err)
+{
+    const bool has_new_vote = follow(&mark->record, log);
+
+    return write_running(mark, has_new_vote || mark->record.flags != mark->synced_flags, err);
+}
+
+void log_mark_set_flag(struct log_mark *mark, enum log_mark_flag flag, bool is_set)
+{
+    mark->record.flags = is_set ? mark->record.flags | flag : mark->record.flags & ~(uint64_t)flag;
+}
+
+void log_mark_close(struct log_mark *mark)
+{
+    struct ms_err err;
+
+    log_mark_set_flag(mark, LOG_MARK_CLOSED, true);
+    if (write_running(mark, true, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot close the log mark", &err);
+    }
+    ms_file_close(mark->fd);
+    mark->fd = -1;
+    mark->is_started = false;
+}

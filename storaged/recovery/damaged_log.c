@@ -1,0 +1,170 @@
+/*
+ * Manages the directory of damaged log files.
+ */
+#include "storaged/recovery/damaged_log.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/array.h"
+#include "common/dir.h"
+#include "common/file.h"
+#include "storaged/disk/dir.h"
+#include "storaged/disk/node_dirs.h"
+#include "storaged/rocks/setup.h"
+#include "storaged/wal/wal.h"
+
+const char *damaged_log_store_name(const struct ms_config *config)
+{
+    return config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
+}
+
+log_salvage_reader *damaged_log_reader(const struct ms_config *config)
+{
+    return config->raft_log == MS_RAFT_LOG_ROCKSDB ? rocks_setup_read_log : wal_salvage_read;
+}
+
+int damaged_log_path(const struct ms_config *config, uint64_t generation,
+                     char path[MS_CONFIG_PATH_BYTES], struct ms_err *err)
+{
+    char name[64];
+
+    (void)snprintf(name, sizeof(name), MS_NODE_DIR_DAMAGED_LOG "/%s-%" PRIu64,
+                   damaged_log_store_name(config), generation);
+    return node_dirs_path(config, name, path, err);
+}
+
+/* Removes the files that were kept earlier. If that fails, they only waste space. */
+static void remove_generations(const char *path)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, path);
+
+    while (ms_dir_next(&dir)) {
+        const int fd = openat(dir.fd, dir.name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+        if (fd >= 0) {
+            (void)ms_dir_remove_files(fd, NULL, dir.name, NULL);
+            (void)close(fd);
+            (void)unlinkat(dir.fd, dir.name, AT_REMOVEDIR);
+        }
+    }
+    (void)ms_dir_close(&dir, MS_OK, path, NULL);
+}
+
+static int keep_files(const char *log_path, const char *only, int to_fd, struct ms_err *err)
+{
+    struct ms_dir dir = ms_dir_open(AT_FDCWD, log_path);
+    int rc = MS_OK;
+
+    if (dir.error == ENOENT) {
+        return MS_OK;
+    }
+    while (rc == MS_OK && ms_dir_next(&dir)) {
+        struct stat st;
+
+        if ((only != NULL && strcmp(dir.name, only) != 0) ||
+            (fstatat(dir.fd, dir.name, &st, 0) == 0 && !S_ISREG(st.st_mode))) {
+            continue;
+        }
+        if (only != NULL || linkat(dir.fd, dir.name, to_fd, dir.name, 0) != 0) {
+            rc = disk_io_copy_readable(dir.fd, dir.name, to_fd, dir.name, err);
+        }
+    }
+    if (rc == MS_OK && fsync(to_fd) != 0) {
+        rc = DISK_IO_ERROR(err, "cannot sync " MS_NODE_DIR_DAMAGED_LOG);
+    }
+    return ms_dir_close(&dir, rc, log_path, err);
+}
+
+int damaged_log_keep(const struct ms_config *config, struct log_mark *mark, const char *name,
+                     struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    int to_fd = -1;
+    int rc = node_dirs_path(config, MS_NODE_DIR_DAMAGED_LOG, path, err);
+
+    if (rc == MS_OK && !ms_log_loss_is_pending(&mark->record.loss)) {
+        remove_generations(path);
+    }
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, NULL, err);
+    }
+    if (rc == MS_OK) {
+        rc = damaged_log_path(config, mark->record.generation + 1, path, err);
+    }
+    if (rc == MS_OK) {
+        rc = disk_dir_open(path, &to_fd, err);
+    }
+    if (rc == MS_OK) {
+        rc = ms_dir_remove_files(to_fd, NULL, path, err); /* Left by an interrupted attempt. */
+    }
+    if (rc == MS_OK) {
+        rc = node_dirs_path(config, damaged_log_store_name(config), path, err);
+    }
+    if (rc == MS_OK) {
+        rc = keep_files(path, name, to_fd, err);
+    }
+    ms_file_close(to_fd);
+    mark->record.generation += rc == MS_OK;
+    return rc;
+}
+
+static int add_source(struct damaged_log_sources *sources, const struct ms_config *config,
+                      const char *path, struct ms_err *err)
+{
+    char *directory = strdup(path);
+
+    if (directory == NULL ||
+        MS_ARRAY_RESERVE(&sources->items, &sources->capacity, sources->count + 1) != MS_OK) {
+        free(directory);
+        return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory to list the logs");
+    }
+    sources->items[sources->count++] =
+        (struct log_salvage_source){.read = damaged_log_reader(config), .directory = directory};
+    return MS_OK;
+}
+
+int damaged_log_sources_add(struct damaged_log_sources *sources, const struct ms_config *config,
+                            struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    struct log_mark mark;
+    bool is_unrepaired;
+    int rc = log_mark_load(config->node_dir, 0, &mark, err);
+
+    if (rc != MS_OK) {
+        return rc;
+    }
+    log_mark_close(&mark);
+    is_unrepaired =
+        ms_log_loss_is_pending(&mark.record.loss) || (mark.record.flags & LOG_MARK_REBUILDING) != 0;
+    sources->stored = ms_log_position_max(
+        sources->stored, ms_log_position_max(mark.record.end, mark.record.loss.end));
+    sources->is_uncertain |= !mark.is_exact || mark.record.loss.doubt_term != 0;
+    sources->has_unrepaired |= is_unrepaired;
+    rc = node_dirs_path(config, damaged_log_store_name(config), path, err);
+    if (rc == MS_OK) {
+        rc = add_source(sources, config, path, err);
+    }
+    for (uint64_t at = mark.record.generation; rc == MS_OK && is_unrepaired && at > 0; at--) {
+        rc = damaged_log_path(config, at, path, err);
+        if (rc != MS_OK || access(path, F_OK) != 0) {
+            break;
+        }
+        rc = add_source(sources, config, path, err);
+    }
+    return rc;
+}
+
+void damaged_log_sources_fini(struct damaged_log_sources *sources)
+{
+    for (size_t i = 0; i < sources->count; i++) {
+        free((void *)sources->items[i].directory);
+    }
+    free(sources->items);
+    *sources = (struct damaged_log_sources){0};
+}
