@@ -1,5 +1,6 @@
 """What all steps of the random operator share: commands that get interrupted, and the checks between steps."""
 import contextlib
+import datetime
 import glob
 import itertools
 import json
@@ -47,7 +48,8 @@ class OperatorCase(Case):
             self.load.stop()
 
     def note(self, text):
-        self.journal.append(f"    {text}".replace(self.dir + "/", ""))
+        now = datetime.datetime.now(datetime.timezone.utc).time().isoformat("milliseconds")  # as in the nodes' logs
+        self.journal.append(f"{now} {text}".replace(self.dir + "/", ""))
 
     def count(self, kind):
         self.totals[kind] += 1
@@ -65,7 +67,7 @@ class OperatorCase(Case):
         machine = Machine(self, f"m{next(self.numbers)}", style, peer_url)
         self.machines.append(machine)
         self.note(f"{machine} has the style {style}, {machine.storage} storage, a {machine.raft_log} log, and "
-                  f"the URLs {machine.url} and {machine.peer_url}")
+                  f"the URLs {machine.url} and {machine.peer_url} {machine.environment or ''}")
         return machine
 
     def new_members(self, size, peer_urls=()):
@@ -86,19 +88,17 @@ class OperatorCase(Case):
                 machine.start()
 
     def take_down(self, machine):
-        """Stops or kills a node. Returns true if it stopped cleanly."""
-        how = self.random.choice(["stop", "kill", "reboot"])
+        """Stops a node, kills it, or kills it and deletes the memory engine's files as a reboot does."""
+        # Without a quorum, a stop takes a whole request timeout, which is long for a node that looked up its ID.
+        how = self.random.choice(["kill" if machine.looks_up_id else "stop", "kill", "reboot"])
         if machine.process:
             self.note(f"{how} {machine}")
-            # A node handles SIGTERM only once it has started.
             if how == "stop":
-                self.status(machine)
+                self.status(machine)  # A node handles SIGTERM only once it has started.
                 machine.stop()
             machine.kill()
             if how == "reboot":
                 machine.lose_memory()
-            return how == "stop"
-        return False
 
     def form(self, members, contents):
         """Starts the members of a new cluster, and returns the cluster."""

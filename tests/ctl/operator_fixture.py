@@ -46,8 +46,9 @@ class Machine:
         self.storage = case.random.choice(["memory", "rocksdb"][:1 + WITH_ROCKSDB])
         self.raft_log = case.random.choice(["wal", "rocksdb"][:1 + WITH_ROCKSDB])
         self.snapshot_count = case.random.choice([20, 200, 10000])
+        self.environment = {"METASTORE_WAL_DIR": f"{self.home}/wal"} if case.chance(0.2) else {}
         self.id = self.process = None
-        self.is_voter = self.is_forced = self.has_assigned_id = False
+        self.is_voter = self.is_forced = self.has_assigned_id = self.looks_up_id = False
         self.listing, self.is_joining = [], False
         self.served = 0  # the revision of the last write that a linearizable read has returned
         self.initial = set()  # writes that the data directory has had from the start
@@ -77,15 +78,15 @@ class Machine:
                        f"--listen-peer-urls={self.peer_url}", f"--initial-advertise-peer-urls={self.peer_url}",
                        f"--initial-cluster-state={'existing' if self.is_joining else 'new'}"]
         # A node exits if it cannot find its ID within the request timeout.
-        looks_up_id = self.is_joining and self.style != "id" and not self.served
+        self.looks_up_id = self.is_joining and self.style != "id" and not self.served
         os.makedirs(f"{self.home}/memory", exist_ok=True)
         self.process = self.case.spawn(
             *command, *self.listing, *["--force-new-cluster"] * self.is_forced, "--heartbeat-interval=30",
             "--election-timeout=300", f"--snapshot-count={self.snapshot_count}", METASTORE_STORAGE=self.storage,
             METASTORE_RAFT_LOG=self.raft_log, METASTORE_MEMORY_DIR=f"{self.home}/memory",
             METASTORE_MEMORY_LIMIT="256M", METASTORE_SNAPSHOT_CATCH_UP_ENTRIES="10",
-            METASTORE_LIVENESS_DEADLINE=f"{TIMEOUT_S}s", METASTORE_MAX_LEARNERS="5",
-            METASTORE_REQUEST_TIMEOUT="20s" if looks_up_id else "2s")
+            METASTORE_LIVENESS_DEADLINE=f"{2 * TIMEOUT_S}s", METASTORE_MAX_LEARNERS="5",
+            METASTORE_REQUEST_TIMEOUT="20s" if self.looks_up_id else "2s", **self.environment)
         self.logs.append(self.process.log)
 
     def kill(self):

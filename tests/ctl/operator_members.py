@@ -1,8 +1,11 @@
 """The steps of the random operator that change the members of a cluster, or make them fail."""
+import contextlib
 import itertools
 import json
+import os
+import signal
 
-from fixture import until
+from fixture import suspend, until
 from operator_base import OperatorCase
 from operator_model import require
 
@@ -207,27 +210,36 @@ class MemberSteps(OperatorCase):
     def step_test_tolerance(self):
         """Kills as many voters as a member's status says that the cluster can lose, and writes."""
         cluster = self.cluster
-        while len(cluster.voters()) < 3:
+        for _ in range(self.random.choice([3, 3, 4, 5]) - len(cluster.voters())):
             self.step_promote()
         if self.chance(0.7):
             self.step_heal()
         witness = self.random.choice(cluster.running())
-        victims = self.random.sample(cluster.running(cluster.voters()), len(cluster.running(cluster.voters())))
-        down = {member.id for member in cluster.members if not member.process}
         cluster.verify(witness)
+        voters = cluster.running(cluster.voters())
+        self.random.shuffle(voters)
+        spare = cluster.spare_voters()
+        with contextlib.ExitStack() as stack:
+            if spare and self.chance(0.5):
+                hung, name, spare = voters.pop(), self.random.choice(["raftd", "storaged"]), spare - 1
+                witness = voters[0] if witness is hung else witness
+                pid, = (worker["pid"] for worker in self.status(hung)["workers"] if worker["name"] == name)
+                self.note(f"suspend the {name} of {hung}")
+                suspend(pid)
+                stack.callback(os.kill, pid, signal.SIGCONT)
+            failed = {voter.id for voter in cluster.voters() if voter not in voters}
 
-        def current_status():
-            """No member can know of a failure at once, so the claim counts once the failures have been noticed."""
-            status = self.status(witness)
-            reachable = {member["id"] for member in status["members"] if member["reachability"] == "reachable"}
-            is_claim = status["health"]["failure_tolerance"] or not cluster.spare_voters()
-            return is_claim and not down & reachable and status
-        tolerance = cluster.wait_for(f"a current status at {witness}", current_status)["health"]["failure_tolerance"]
-        victims = victims[:tolerance]
-        self.note(f"{witness} reports a tolerance of {tolerance}; kill {victims}")
-        self.count(f"(tolerance of {tolerance})")
-        for victim in victims:
-            victim.kill()
-        require(cluster.spare_voters() >= 0, "status overstated the tolerance", "no quorum is left")
-        cluster.commit()
+            def current_status():
+                """No member can know of a failure at once, so a claim counts once it has noticed the failures."""
+                status = self.status(witness)
+                serving = {int(member["id"]) for member in status["members"] if member["can_serve"]}
+                return not failed & serving and status["health"]["failure_tolerance"] >= min(spare, 1) and status
+            tolerance = cluster.wait_for(f"a current status at {witness}", current_status)["health"]["failure_tolerance"]
+            victims = voters[:tolerance]
+            self.note(f"{witness} reports a tolerance of {tolerance}; kill {victims}")
+            self.count(f"(tolerance of {tolerance})")
+            require(tolerance <= spare, "status overstated the tolerance", f"{tolerance} instead of {spare}")
+            for victim in victims:
+                victim.kill()
+            cluster.wait_for("a write after the tolerated failures", lambda: any(map(cluster.write, voters[tolerance:])))
         self.start(*victims)

@@ -8,7 +8,7 @@ from operator_base import OperatorCase, has_open
 from operator_fixture import Cluster, quorum
 from operator_model import require
 
-Backup = collections.namedtuple("Backup", "path contents is_local")
+Backup = collections.namedtuple("Backup", "sources contents")
 
 
 class RecoverySteps(OperatorCase):
@@ -47,7 +47,7 @@ class RecoverySteps(OperatorCase):
         contents.require_none(promised - contents.required, "a backup lacks acknowledged writes")
         if not is_local:
             contents.optional.clear()
-        self.backups.append(Backup(path, contents, is_local))
+        self.backups.append(Backup([path], contents))
 
     def restore_member(self, machine, sources, contents, token):
         arguments = ("restore", *sources, *machine.listing, f"--storage={machine.storage}",
@@ -69,8 +69,9 @@ class RecoverySteps(OperatorCase):
             require("not empty" in self.stderr, "a restore failed", self.stderr)
         return arguments
 
-    def restore(self, sources, contents, size):
+    def restore(self, backup):
         """Replaces the cluster, which has ended, with one that is restored from backups or data directories."""
+        sources, contents, size = backup.sources, backup.contents.copy(), self.random.choice([1, 3])
         members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
         # The members of a cluster derive its ID from the source and the peer URLs, so only a token can change it.
         inputs = (*sources, *sorted(member.peer_url for member in members))
@@ -85,9 +86,8 @@ class RecoverySteps(OperatorCase):
     def step_restore_backup(self):
         if not self.backups:
             self.step_backup()
-        backup = self.random.choice(self.backups)
         self.end_cluster()
-        self.restore([backup.path], backup.contents.copy(), 1 if backup.is_local else self.random.choice([1, 3, 3]))
+        self.restore(self.random.choice(self.backups))
 
     # ---- the loss of a quorum ----
 
@@ -134,7 +134,8 @@ class RecoverySteps(OperatorCase):
         survivors = self.random.sample(members, min(len(members), self.random.choice([1, 1, 2])))
         contents, paths = self.lose_all_but(survivors, back_up=self.chance(0.4))
         self.count("(restore of local backups)" if paths else "(restore of data directories)")
-        self.restore(paths or [survivor.dir for survivor in survivors], contents, 1)
+        self.backups.append(Backup(paths or [survivor.dir for survivor in survivors], contents))
+        self.restore(self.backups[-1])
 
     def step_force_new_cluster(self):
         survivor = self.random.choice(self.cluster.members)

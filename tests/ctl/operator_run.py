@@ -33,8 +33,8 @@ class Operator(MemberSteps, RecoverySteps):
             self.serve(self.bootstrap(self.random.choice([1, 3, 3])))
             self.audit()
             for number, step in enumerate(self.random.sample(STEPS, len(STEPS)), 1):
-                self.journal.append(f"{number}. {step} at {time.strftime('%T')}, with the voters "
-                                    f"{self.cluster.voters()} and the running nodes {self.cluster.running()}")
+                self.journal.append(f"{number}. {step}, with the voters {self.cluster.voters()} and the running "
+                                    f"nodes {self.cluster.running()}")
                 self.random.seed(f"{self.seed}/{number}")
                 getattr(self, "step_" + step)()
                 self.audit()
