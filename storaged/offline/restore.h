@@ -31,7 +31,7 @@ struct restore_options {
     const struct ms_conf_state *conf;
     /*
      * A string that is hashed into the new cluster ID. Clusters restored from the same backup get
-     * different IDs if their tokens differ. May be "".
+     * different IDs if their tokens differ, or if they have only one member. May be "".
      */
     const char *token;
     /* All revisions that the new cluster assigns are higher than this value. May be 0. */

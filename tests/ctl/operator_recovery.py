@@ -71,11 +71,12 @@ class RecoverySteps(OperatorCase):
 
     def restore(self, backup):
         """Replaces the cluster, which has ended, with one that is restored from backups or data directories."""
-        sources, contents, size = backup.sources, backup.contents.copy(), self.random.choice([1, 3])
+        sources, contents = backup.sources, backup.contents.copy()
+        size = 1 if os.path.isdir(sources[0]) else self.random.choice([1, 3])
         members = self.new_members(size, [member.peer_url for member in self.cluster.members if self.chance(0.7)])
-        # The members of a cluster derive its ID from the source and the peer URLs, so only a token can change it.
+        # Several members derive the cluster ID from the source and the peer URLs, so only a token can change it.
         inputs = (*sources, *sorted(member.peer_url for member in members))
-        token = [f"--token={next(self.numbers)}"] if inputs in self.restored else []
+        token = [f"--token={next(self.numbers)}"] if size > 1 and inputs in self.restored else []
         self.restored.add(inputs)
         for member in members:
             member.initial = contents.acknowledged()

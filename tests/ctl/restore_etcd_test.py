@@ -161,17 +161,19 @@ class EtcdFiles(Case):
         self.assertEqual((response["header"]["revision"], response["kvs"][0]["value"]), ("3", encode("old")))
 
     def test_all_forms_of_a_source_give_the_same_cluster(self):
+        pair = "--cluster=http://127.0.0.1:1,http://127.0.0.1:2"  # A single member gets a random cluster ID.
         for version in "3.4", "3.5":
             self.unpack(version)
             reports = []
             for source in "stopped", "stopped/member", DATABASE:
-                reports.append(self.restore(self.source / source) | {"source": None})
+                self.restore(self.source / source)
                 self.assertEqual(self.stderr, "")
+                reports.append(self.restore(self.source / source, pair) | {"source": None})
             self.assertEqual(reports, reports[:1] * 3)
             self.assertEqual(reports[0]["revision"], self.revision)
             self.assertIn("4 leases, 3 users, 2 roles, authentication enabled\nvalid",
                           self.ctl("check", self.source / "snapshot.db"))
-        self.assertNotEqual(self.restore(self.source / "stopped", "--keep-revision")["cluster_id"],
+        self.assertNotEqual(self.restore(self.source / "stopped", pair, "--keep-revision")["cluster_id"],
                             reports[0]["cluster_id"])
         self.assertEqual(self.restore(self.source / "earlier.db", self.source / "stopped")["revision"], self.revision)
         self.ctl("restore", "--data-dir=new", "--keep-revision", "--min-revision=5", self.source / "stopped", status=USAGE)

@@ -230,6 +230,11 @@ Test(restore, cluster_id_depends_on_backup_members_and_token)
     cr_assert_eq(restore_cluster_id(&site.conf, site.digest, ""), first);
     (void)strcpy(site.conf.members[0].peer_url, "http://other:1");
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest, ""), first);
+
+    site.conf.member_count = 1;
+    MUST(site_restore(&site, &first, err));
+    MUST(site_restore(&site, &second, err));
+    cr_assert_neq(first, second, "a single member must get a new ID from every restore");
     site_fini(&site);
 }
 
