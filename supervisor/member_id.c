@@ -42,10 +42,15 @@ static int check_unused(const char *node_dir, struct ms_err *err)
     }
     while (rc == MS_OK && ms_dir_next(&dir)) {
         char identity[NAME_MAX + sizeof("/" MS_IDENTITY_FILE_NAME)];
+        char subdirectory[PATH_MAX];
 
         (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, dir.name);
-        if (dir.name[strspn(dir.name, "0123456789")] == '\0' &&
-            faccessat(dir.fd, identity, F_OK, 0) == 0) {
+        (void)snprintf(subdirectory, sizeof(subdirectory), "%s/%s", node_dir, dir.name);
+        if (dir.name[strspn(dir.name, "0123456789")] != '\0') {
+            continue;
+        }
+        rc = datadir_check_not_being_restored(subdirectory, err);
+        if (rc == MS_OK && faccessat(dir.fd, identity, F_OK, 0) == 0) {
             rc = ms_err_set(err, MS_EINVAL, 0,
                             "data dir %s holds a node's data in its subdirectory %s; use %s/%s as "
                             "the data directory, or choose an empty directory",
@@ -133,12 +138,13 @@ static int check_stored_urls(const struct ms_config *config, struct ms_err *err)
 int member_id_load(struct ms_config *config, struct ms_err *err)
 {
     struct datadir_info info = {.id = 0};
-    int rc = MS_OK;
+    int rc;
 
     if (!config->finds_id) {
         return MS_OK;
     }
-    if (access(config->node_dir, F_OK) == 0) {
+    rc = datadir_check_not_being_restored(config->node_dir, err);
+    if (rc == MS_OK && access(config->node_dir, F_OK) == 0) {
         rc = datadir_peek(config->node_dir, &info, err);
     }
     if (rc != MS_OK && rc != MS_ENOENT) {

@@ -144,7 +144,9 @@ static int open_database(struct reader *reader, struct ms_err *err)
         size_bytes % ETCD_SNAPSHOT_ALIGN_BYTES == ETCD_SNAPSHOT_SHA256_BYTES;
     size_bytes -= reader->summary.is_snapshot ? ETCD_SNAPSHOT_SHA256_BYTES : 0;
     rc = bolt_reader_init(&reader->bolt, reader->fd, size_bytes, err);
-    return rc == MS_OK && reader->summary.is_snapshot ? verify_sha256(reader, size_bytes, err) : rc;
+    return rc == MS_OK && reader->summary.is_snapshot && !reader->options->skips_hash_check
+               ? verify_sha256(reader, size_bytes, err)
+               : rc;
 }
 
 /* ---- metadata ---- */

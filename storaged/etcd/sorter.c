@@ -21,6 +21,7 @@
 #include "common/heap.h"
 #include "common/kv/op.h"
 #include "common/le.h"
+#include "common/node_files.h"
 #include "common/queue.h"
 #include "storaged/disk/io.h"
 
@@ -140,7 +141,7 @@ static int open_file(struct sorter *sorter, struct ms_err *err)
 {
     char path[PATH_MAX];
 
-    (void)snprintf(path, sizeof(path), "%s/.sort-XXXXXX", sorter->scratch_dir);
+    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", sorter->scratch_dir);
     sorter->fd = mkostemp(path, O_CLOEXEC);
     if (sorter->fd < 0 || unlink(path) != 0) {
         return DISK_IO_ERROR(err, "cannot create a temporary file in %s", sorter->scratch_dir);

@@ -70,6 +70,7 @@ int from_etcd_run(const struct ms_offline_request *request, int fd,
         .path = request->file,
         .wal_dir = request->etcd_wal_dir[0] != '\0' ? request->etcd_wal_dir : NULL,
         .scratch_dir = request->scratch_dir,
+        .skips_hash_check = request->skips_hash_check != 0,
         .sort_bytes = ETCD_READ_SORT_BYTES,
         .output = fd >= 0 ? &output : NULL,
         .events = {on_warning, on_progress, &conversion}};

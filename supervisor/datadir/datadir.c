@@ -395,61 +395,32 @@ static int check_identity(struct datadir *datadir, const struct ms_config *confi
     return rc;
 }
 
-bool datadir_restore_path(const char *node_dir, char dst[static MS_CONFIG_PATH_BYTES])
-{
-    const char *slash = strrchr(node_dir, '/');
-    const int len = snprintf(dst, MS_CONFIG_PATH_BYTES, "%.*s/.%s" DATADIR_RESTORE_NAME,
-                             (int)(slash - node_dir), node_dir, slash + 1);
-
-    return len >= 0 && len < MS_CONFIG_PATH_BYTES;
-}
-
-static bool has_entry(const char *dir, const char *name)
+bool datadir_is_being_restored(const char *node_dir)
 {
     char path[PATH_MAX];
     struct stat st;
 
-    (void)snprintf(path, sizeof(path), "%s/%s", dir, name);
+    (void)snprintf(path, sizeof(path), "%s/" DATADIR_RESTORE_NAME, node_dir);
     return lstat(path, &st) == 0;
 }
 
-/*
- * Fails if the data directory is new and a restore into it is running or was interrupted. Otherwise
- * the node would start with an empty store, and the data would appear to be lost.
- */
-static int check_no_unfinished_restore(const char *node_dir, struct ms_err *err)
+int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err)
 {
-    char work_dir[MS_CONFIG_PATH_BYTES];
-    struct stat st;
-
-    if (has_entry(node_dir, IDENTITY_NAME)) {
-        return MS_OK;
-    }
-    if (has_entry(node_dir, DATADIR_RESTORE_NAME)) {
-        return ms_err_set(err, MS_EINVAL, 0,
-                          "data dir %s holds an unfinished restore; empty the directory and "
-                          "restore again",
-                          node_dir);
-    }
-    if (datadir_restore_path(node_dir, work_dir) && lstat(work_dir, &st) == 0) {
-        return ms_err_set(err, MS_EINVAL, 0,
-                          "a restore into data dir %s has not finished; run the restore again, or "
-                          "remove %s to start without the restored data",
-                          node_dir, work_dir);
-    }
-    return MS_OK;
+    return datadir_is_being_restored(node_dir)
+               ? ms_err_set(err, MS_EINVAL, 0,
+                            "a restore into data dir %s has not finished; run the restore again, "
+                            "or empty the directory to start without the restored data",
+                            node_dir)
+               : MS_OK;
 }
 
-int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
+int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
     struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1, .id = config->id};
     struct identity found;
     int rc;
 
-    rc = check_no_unfinished_restore(config->node_dir, err);
-    if (rc == MS_OK) {
-        rc = directories_create(config->node_dir, err);
-    }
+    rc = directories_create(config->node_dir, err);
     if (rc != MS_OK) {
         goto out;
     }
@@ -471,16 +442,35 @@ int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_
     if (rc != MS_OK) {
         goto out;
     }
-    rc = check_identity(&opened, config, err);
-    if (rc != MS_OK) {
-        goto out;
-    }
     *out = opened;
     return MS_OK;
 
 out:
     datadir_close(&opened);
     return rc;
+}
+
+int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err)
+{
+    struct datadir opened = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1};
+    int rc = datadir_check_not_being_restored(config->node_dir, err);
+
+    if (rc == MS_OK) {
+        rc = datadir_lock(config, &opened, err);
+    }
+    /* A restore may have begun, and died, since the first check. */
+    if (rc == MS_OK) {
+        rc = datadir_check_not_being_restored(config->node_dir, err);
+    }
+    if (rc == MS_OK) {
+        rc = check_identity(&opened, config, err);
+    }
+    if (rc != MS_OK) {
+        datadir_close(&opened);
+        return rc;
+    }
+    *out = opened;
+    return MS_OK;
 }
 
 /* Takes a shared lock for read-only access. Sets *out to -1 if there is no lock file. */
@@ -539,6 +529,9 @@ int datadir_inspect(const char *node_dir, struct datadir_info *out, struct ms_er
                           "cannot open data dir %s", node_dir);
     }
     rc = share_lock(dir_fd, node_dir, &info.lock_fd, err);
+    if (rc == MS_OK) {
+        rc = datadir_check_not_being_restored(node_dir, err);
+    }
     if (rc == MS_OK) {
         rc = load_identity(dir_fd, node_dir, &found, err);
     }

@@ -33,8 +33,8 @@
 #include "common/config/config.h"
 #include "common/err.h"
 
-/* The subdirectory in which `metastorectl restore` works, if the data directory already exists. */
-#define DATADIR_RESTORE_NAME ".restore"
+/* The file that marks a directory which `metastorectl restore` has not completed. */
+#define DATADIR_RESTORE_NAME "unfinished-restore"
 
 struct datadir {
     int dir_fd; /* Descriptor of the data directory, owned by this struct. */
@@ -53,12 +53,14 @@ struct datadir {
     bool was_used;
 };
 
+/* Returns true if a restore into node_dir is running or was interrupted. */
+bool datadir_is_being_restored(const char *node_dir);
+
 /*
- * Writes the path of the directory in which `metastorectl restore` builds the data directory
- * DIR/N before renaming it. That path is DIR/.N.restore. node_dir must be absolute. Returns false
- * if the path is too long.
+ * Returns MS_EINVAL if datadir_is_being_restored() is true. A node would otherwise start with an
+ * empty or partial store.
  */
-bool datadir_restore_path(const char *node_dir, char dst[static MS_CONFIG_PATH_BYTES]);
+int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err);
 
 /*
  * Creates config->node_dir and its parents (mode 0700) if needed, and locks the directory. Then
@@ -73,6 +75,12 @@ bool datadir_restore_path(const char *node_dir, char dst[static MS_CONFIG_PATH_B
  *   MS_EIO       Any other failure, such as a read-only file system or missing permissions.
  */
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err);
+
+/*
+ * Like datadir_open(), but for a restore: only creates and locks the directory. Create the identity
+ * file with datadir_write_id().
+ */
+int datadir_lock(const struct ms_config *config, struct datadir *out, struct ms_err *err);
 
 /* The identity of a data directory, as returned by datadir_inspect(). */
 struct datadir_info {

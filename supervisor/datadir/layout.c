@@ -27,15 +27,13 @@ static bool is_used(const char *dir)
 {
     static const char *const names[] = {MS_IDENTITY_FILE_NAME, "lock", "members",
                                         MS_NODE_DIR_ETCD_GUARD "/.", DATADIR_RESTORE_NAME};
-    char work_dir[MS_CONFIG_PATH_BYTES];
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (has_entry(dir, names[i])) {
             return true;
         }
     }
-    return strchr(dir, '/') != NULL && datadir_restore_path(dir, work_dir) &&
-           has_entry(work_dir, ".");
+    return false;
 }
 
 static bool name_member_dir(const char *dir, char dst[static MS_CONFIG_PATH_BYTES])

@@ -17,8 +17,7 @@
 
 #define PREFIX           "metastore-"
 #define DATA_ID_DIGITS   16
-#define SUFFIX           ".owner"
-#define OWNER_PATH_BYTES (PATH_MAX + sizeof(SUFFIX))
+#define OWNER_PATH_BYTES (PATH_MAX + sizeof(LOG_OWNER_SUFFIX))
 #define ID_BYTES         64
 #define RECORD_BYTES     (ID_BYTES + PATH_MAX + 1)
 
@@ -154,7 +153,7 @@ int log_owner_claim(const char *log_dir, const char *node_dir, int *lock_fd, str
     int rc;
 
     *lock_fd = -1;
-    (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
+    (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
     fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     /* Lock the file, so that two nodes cannot both claim the log at the same time. */
     rc = fd < 0 || flock(fd, LOCK_EX) != 0 ? ms_err_set(err, MS_EIO, errno, "cannot open %s", path)
@@ -185,7 +184,7 @@ static int check_link(const char *node_dir, const char *name, struct ms_err *err
     if (!log_owner_resolve(path, log_dir)) {
         return MS_OK;
     }
-    (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
+    (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
     fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
     if (fd < 0) {
         return errno == ENOENT ? MS_OK : ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
@@ -211,7 +210,7 @@ bool log_owner_has_path(const char *log_dir, const char *node_dir)
     bool is_read;
     int fd;
 
-    (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
+    (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
     fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
     is_read = fd >= 0 && ms_file_read_at(fd, record, sizeof(record) - 1, 0) > 0;
     ms_file_close(fd);
@@ -226,6 +225,6 @@ int log_owner_remove_log(const char *log_dir, struct ms_err *err)
     char path[OWNER_PATH_BYTES];
     const int rc = directories_remove(log_dir, err);
 
-    (void)snprintf(path, sizeof(path), "%s" SUFFIX, log_dir);
+    (void)snprintf(path, sizeof(path), "%s" LOG_OWNER_SUFFIX, log_dir);
     return rc == MS_OK ? directories_remove(path, err) : rc;
 }

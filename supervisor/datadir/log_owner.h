@@ -16,6 +16,8 @@
 
 #include "common/err.h"
 
+#define LOG_OWNER_SUFFIX ".owner"
+
 /*
  * Returns true if `path` leads to an existing log directory that --wal-dir created. Stores the real
  * path of that directory in log_dir.

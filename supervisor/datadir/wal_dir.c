@@ -32,7 +32,7 @@
 #include "supervisor/datadir/log_owner.h"
 
 #define OLD_NAME        "log.old"
-#define PATH_BYTES      (MS_CONFIG_PATH_BYTES + 64)
+#define PATH_BYTES      WAL_DIR_PATH_BYTES
 #define COPY_STEP_BYTES (1 << 30)
 
 struct paths {
@@ -261,13 +261,18 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
     return ms_dir_close(&dir, rc, config->wal_dir, err);
 }
 
+void wal_dir_log_path(const struct ms_config *config, uint64_t data_id,
+                      char dst[static WAL_DIR_PATH_BYTES])
+{
+    (void)snprintf(dst, WAL_DIR_PATH_BYTES, "%s/metastore-%016" PRIx64, config->wal_dir, data_id);
+}
+
 int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct ms_err *err)
 {
     struct paths paths = {.node_dir = config->node_dir, .base = config->wal_dir};
     int rc;
 
-    (void)snprintf(paths.target, sizeof(paths.target), "%s/metastore-%016" PRIx64, paths.base,
-                   datadir->data_id);
+    wal_dir_log_path(config, datadir->data_id, paths.target);
     (void)snprintf(paths.temporary, sizeof(paths.temporary), "%s/metastore-%016" PRIx64 ".new",
                    paths.base, datadir->data_id);
     (void)snprintf(paths.link, sizeof(paths.link), "%s/%s", config->node_dir,

@@ -13,8 +13,14 @@
 #include "common/err.h"
 #include "supervisor/datadir/datadir.h"
 
+#define WAL_DIR_PATH_BYTES (MS_CONFIG_PATH_BYTES + 64)
+
 /* etcd names a file of its log SEQUENCE-INDEX.wal, whereas metastore uses SEQUENCE.wal. */
 #define WAL_DIR_ETCD_PATTERN "[0-9a-f]*-*[0-9a-f].wal"
+
+/* Writes the path in config->wal_dir of the log of the data directory with this data id. */
+void wal_dir_log_path(const struct ms_config *config, uint64_t data_id,
+                      char dst[static WAL_DIR_PATH_BYTES]);
 
 /*
  * Detects a data directory whose disk is probably not mounted. Call this before datadir_open()

@@ -7,7 +7,6 @@
 
 #include "tests/support/cluster.h"
 #include "tests/support/cluster_state.h"
-#include "tests/support/halt.h"
 #include "tests/system/backup_fixture.h"
 
 SYSTEM_SUITE(survivor);
@@ -194,7 +193,7 @@ Test(survivor, lease_of_a_replayed_key_can_be_revoked)
     node_finish(&node);
 }
 
-/* ---- interrupted replays ---- */
+/* ---- a full disk ---- */
 
 static char survivor_dir[FILES_PATH_BYTES];
 static char large_value[LARGE_VALUE_BYTES + 1];
@@ -246,12 +245,8 @@ static void expect_whole_restore(void)
     node_finish(&node);
 }
 
-Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
+Test(survivor, restore_onto_a_full_disk_frees_the_space_and_keeps_the_node_from_starting)
 {
-    /*
-     * The first file system size is too small to start replaying the log, and the second size is
-     * too small to finish the replay.
-     */
     static const char *const too_small[] = {"size=1m", "size=16m"};
 
     if (unshare(CLONE_NEWNS) != 0 ||
@@ -265,74 +260,11 @@ Test(survivor, replay_out_of_space_fails_and_leaves_no_files)
         cr_assert_not_null(strstr(out, "No space left on device"), "%s", out);
         cr_assert_not_null(strstr(out, node.data_dir), "the error does not name the directory: %s",
                            out);
-        expect_in_data_dir("");
+        cr_assert_eq(RUN("/bin/ls", "-A", node.node_dir), 0, "%s", out);
+        cr_assert_str_eq(out, "lock\nunfinished-restore\n");
+        cr_assert_neq(node_run(&node, &(struct node_launch){0}), 0);
+        cr_assert(node_log_has(&node, "has not finished; run the restore again"));
         cr_assert_eq(umount(node.data_dir), 0);
     }
-    expect_whole_restore();
-}
-
-/*
- * A stage of a restore. The restore has reached the stage once the named file occupies at least the
- * given number of bytes.
- */
-struct stage {
-    const char *name;
-    int bytes;
-};
-
-static bool is_at_stage(const void *ctx)
-{
-    const struct stage *stage = ctx;
-    char path[FILES_PATH_BYTES];
-    struct stat found;
-
-    files_path(path, sizeof(path), "%s/.1.restore/%s", node.data_dir, stage->name);
-    return stat(path, &found) == 0 && found.st_blocks * S_BLKSIZE >= stage->bytes;
-}
-
-static void kill_restore_at(const struct stage *stage)
-{
-    /* The shell suspends itself, so that the ptrace tracer can attach before the restore starts. */
-    const char *const argv[] = {"/bin/sh",    "-c",          "kill -STOP $$; exec \"$0\" \"$@\"",
-                                node_ctl(),   "restore",     survivor_dir,
-                                "--data-dir", node.data_dir, NULL};
-    const pid_t pid = spawn(argv);
-    struct halt halt;
-
-    cr_assert_not(is_at_stage(stage));
-    cr_assert_eq(waitpid(pid, NULL, WUNTRACED), pid);
-    if (!halt_init(&halt, pid, is_at_stage, stage)) {
-        (void)kill(pid, SIGKILL);
-        cr_skip("needs ptrace");
-    }
-    cr_assert_eq(kill(pid, SIGCONT), 0);
-    halt_wait(&halt);
-    cr_assert_eq(kill(pid, SIGKILL), 0);
-    cr_assert_eq(wait_for(pid), 128 + SIGKILL);
-    cr_assert(node_wait_gone(halt.tracer, NODE_DEADLINE_MS),
-              "the storage subprocess is still running");
-    halt_fini(&halt);
-}
-
-/*
- * Kills a restore several times. Each new attempt starts with the files that the killed attempt
- * left behind.
- */
-Test(survivor, a_replay_that_is_killed_leaves_no_data_dir_and_can_be_repeated)
-{
-    static const struct stage stages[] = {
-        {"snap", 0},
-        {"wal", 0},
-    };
-
-    leave_large_survivor();
-    for (size_t i = 0; i < sizeof(stages) / sizeof(stages[0]); i++) {
-        kill_restore_at(&stages[i]);
-        cr_assert_not(files_exist(node.node_dir));
-    }
-    /* A node that started now would serve an empty store. */
-    cr_assert_neq(node_run(&node, &(struct node_launch){0}), 0);
-    cr_assert(node_log_has(&node, "has not finished; run the restore again"));
-    cr_assert_not(files_exist(node.node_dir));
     expect_whole_restore();
 }

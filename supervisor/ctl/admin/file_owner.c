@@ -2,11 +2,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/config/config.h"
 #include "common/dir.h"
 #include "common/file.h"
 
@@ -30,9 +30,16 @@ static int chown_one(int dir_fd, const char *name, const struct stat *owner, int
 static int chown_tree(int dir_fd, const char *name, const struct stat *owner, struct ms_err *err)
 {
     struct ms_dir dir;
+    struct stat st;
     int fd;
-    int rc = chown_one(dir_fd, name, owner, &fd, err);
+    int rc;
 
+    if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(st.st_mode)) {
+        return fchownat(dir_fd, name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) == 0
+                   ? MS_OK
+                   : ms_err_set(err, MS_EIO, errno, "cannot change the owner of %s", name);
+    }
+    rc = chown_one(dir_fd, name, owner, &fd, err);
     if (rc != MS_OK) {
         return rc;
     }
@@ -42,7 +49,7 @@ static int chown_tree(int dir_fd, const char *name, const struct stat *owner, st
         return MS_OK;
     }
     while (rc == MS_OK && ms_dir_next(&dir)) {
-        rc = chown_tree(dir.fd, dir.name, owner, err);
+        rc = strcmp(dir.name, "lost+found") != 0 ? chown_tree(dir.fd, dir.name, owner, err) : MS_OK;
     }
     return ms_dir_close(&dir, rc, name, err);
 }
@@ -50,7 +57,7 @@ static int chown_tree(int dir_fd, const char *name, const struct stat *owner, st
 int file_owner_set(const char *path, size_t present_bytes, const struct stat *owner,
                    struct ms_err *err)
 {
-    char text[MS_CONFIG_PATH_BYTES];
+    char text[PATH_MAX];
     char *rest = text + present_bytes;
     char *name;
     int rc = MS_OK;
@@ -69,7 +76,7 @@ int file_owner_set(const char *path, size_t present_bytes, const struct stat *ow
     while (rc == MS_OK && (name = strsep(&rest, "/")) != NULL) {
         int fd = -1;
 
-        rc = rest == NULL ? chown_tree(dir_fd, name, owner, err)
+        rc = rest == NULL ? chown_tree(dir_fd, name[0] != '\0' ? name : ".", owner, err)
                           : chown_one(dir_fd, name, owner, &fd, err);
         (void)close(dir_fd);
         dir_fd = fd;

@@ -1,44 +1,32 @@
 /*
  * The command `metastorectl restore`.
  *
- * The command builds the data directory under a temporary name next to its final location, and
- * holds the same lock that a node would hold. The directory is renamed once it is complete and
- * durable. The offline helper (see offline.h) writes the storage files.
- *
- * A target directory that already exists may be a mount point. The files are then built in a
- * subdirectory of it and moved up.
+ * The command opens the new data directory (restore_target.h) and the sources (restore_source.h).
+ * The offline helper (offline.h) then writes the storage files.
  */
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <jansson.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/dir.h"
 #include "common/exit_codes.h"
 #include "common/file.h"
-#include "common/identity_file.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/admin/commands.h"
-#include "supervisor/ctl/admin/file_owner.h"
 #include "supervisor/ctl/admin/offline.h"
 #include "supervisor/ctl/admin/private.h"
 #include "supervisor/ctl/admin/restore_config.h"
 #include "supervisor/ctl/admin/restore_members.h"
 #include "supervisor/ctl/admin/restore_source.h"
+#include "supervisor/ctl/admin/restore_target.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
-#include "supervisor/datadir/datadir.h"
-#include "supervisor/datadir/directories.h"
-#include "supervisor/datadir/members_file.h"
-#include "supervisor/etcd/data_files.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
@@ -46,11 +34,8 @@
 struct restore {
     const struct arguments *arguments;
     const char *token;
-    /*
-     * Configuration of the new node. It contains the final name of the data directory, not the
-     * temporary name.
-     */
-    struct ms_config config;
+    struct ms_config config; /* Configuration of the new node. */
+    struct restore_target target;
     struct source source;
     struct ms_cluster_keys keys; /* From --backup-key-file. */
     int signal_fd;
@@ -58,23 +43,7 @@ struct restore {
     struct progress progress;
     struct ms_offline_request request;
     struct ms_offline_response event;
-    /* Temporary directory in which the new node's data directory is built. */
-    char work_dir[MS_CONFIG_PATH_BYTES];
-    char parent[MS_CONFIG_PATH_BYTES]; /* Absolute path of --data-dir. */
-    /*
-     * Length of the longest prefix of `parent` that names a directory that already existed before
-     * the restore.
-     */
-    size_t present_bytes;
-    /*
-     * True if work_dir is inside the node's directory. In that case, `parent` holds the path of the
-     * node's directory.
-     */
-    bool is_inside;
-    struct stat owner; /* Holds the user and group that will own the restored data directory. */
 };
-
-/* ---- configuration and target directory ------------------------------------------------------ */
 
 static int check_build(const struct ms_config *config, struct ms_err *err)
 {
@@ -90,83 +59,6 @@ static int check_build(const struct ms_config *config, struct ms_err *err)
                                "does not include RocksDB")
                   : MS_OK;
 #endif
-}
-
-/* Checks that the target directory is missing or empty. */
-static int check_empty(const char *node_dir, struct ms_err *err)
-{
-    struct ms_dir dir = ms_dir_open(AT_FDCWD, node_dir);
-    int rc = MS_OK;
-
-    if (dir.error == ENOENT) {
-        return MS_OK;
-    }
-    while (rc == MS_OK && ms_dir_next(&dir)) {
-        if (strcmp(dir.name, "lost+found") == 0 || strcmp(dir.name, DATADIR_RESTORE_NAME) == 0) {
-            continue;
-        }
-        rc = ms_err_set(err, MS_EEXIST, 0,
-                        "%s exists and is not empty; restore can only create a new data directory",
-                        node_dir);
-    }
-    return ms_dir_close(&dir, rc, node_dir, err);
-}
-
-/*
- * Determines the owner of the restored files. The files get the owner of the node's directory,
- * DIR/N. If that directory does not exist, they get the owner of its nearest existing ancestor.
- */
-static int find_owner(struct restore *restore, struct ms_err *err)
-{
-    char present[MS_CONFIG_PATH_BYTES];
-
-    (void)snprintf(present, sizeof(present), "%.*s", (int)restore->present_bytes, restore->parent);
-    if (stat(restore->config.node_dir, &restore->owner) != 0 &&
-        stat(present, &restore->owner) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot determine the owner of %s", present);
-    }
-    return MS_OK;
-}
-
-/*
- * Derives two paths from the node's directory DIR/N, where N is the member id: the parent directory
- * DIR and the temporary directory DIR/.N.restore.
- */
-static int name_directories(struct restore *restore, struct ms_err *err)
-{
-    const char *node_dir = restore->config.node_dir;
-    const char *slash = strrchr(node_dir, '/'); /* node_dir is absolute, so it contains a slash. */
-    int parent_bytes = (int)(slash - node_dir);
-    struct stat st;
-
-    /* The alternative path inside the node's directory has the same length. */
-    if (!datadir_restore_path(node_dir, restore->work_dir)) {
-        return ms_err_set(err, MS_EUSAGE, 0, "--data-dir: %s is too long", node_dir);
-    }
-    restore->is_inside = stat(node_dir, &st) == 0;
-    if (restore->is_inside) {
-        parent_bytes = (int)strlen(node_dir);
-        (void)snprintf(restore->work_dir, sizeof(restore->work_dir), "%.*s/" DATADIR_RESTORE_NAME,
-                       parent_bytes, node_dir);
-    }
-    (void)snprintf(restore->parent, sizeof(restore->parent), "%.*s",
-                   parent_bytes > 0 ? parent_bytes : 1, node_dir);
-    /*
-     * Find the nearest ancestor directory that already exists. If the restore fails, the cleanup
-     * must not remove that directory.
-     */
-    restore->present_bytes = strlen(restore->parent);
-    while (restore->present_bytes > 1) {
-        char path[MS_CONFIG_PATH_BYTES];
-
-        (void)snprintf(path, sizeof(path), "%.*s", (int)restore->present_bytes, restore->parent);
-        if (lstat(path, &st) == 0) {
-            break;
-        }
-        slash = strrchr(path, '/');
-        restore->present_bytes = slash > path ? (size_t)(slash - path) : 1;
-    }
-    return find_owner(restore, err);
 }
 
 /* ---- restoring ------------------------------------------------------------------------------- */
@@ -232,16 +124,16 @@ static void warn_if_clock_behind(const struct source *source)
 }
 
 /*
- * Selects the backup file or data directory to restore from. Verifies all of that source's contents
- * before the restore creates anything.
+ * Selects the backup file or data directory to restore from. Verifies all of that source's
+ * contents.
  */
 static int open_source(struct restore *restore, struct ms_err *err)
 {
-    char scratch_dir[MS_CONFIG_PATH_BYTES];
     const struct restore_source_env work = {
         .run = run_request,
         .ctx = restore,
-        .scratch_dir = scratch_dir,
+        .scratch_dir = restore->config.node_dir,
+        .skips_hash_check = arguments_has(restore->arguments, OPTION_SKIP_HASH_CHECK),
         .keys = &restore->keys,
         .signal_fd = restore->signal_fd,
         .etcd_wal_dir = arguments_has(restore->arguments, OPTION_ETCD_WAL_DIR)
@@ -249,8 +141,6 @@ static int open_source(struct restore *restore, struct ms_err *err)
                             : NULL};
     int rc;
 
-    (void)snprintf(scratch_dir, sizeof(scratch_dir), "%.*s", (int)restore->present_bytes,
-                   restore->parent);
     rc = restore_source_open_best(&work, restore->arguments->operands,
                                   (int)restore->arguments->operand_count, &restore->source, err);
     if (rc == MS_OK && restore->source.is_dir && restore->request.conf.member_count > 1) {
@@ -279,132 +169,60 @@ static int open_source(struct restore *restore, struct ms_err *err)
     return rc;
 }
 
-/*
- * Removes the temporary directory left by an interrupted restore. Returns MS_EBUSY if that restore
- * is still running.
- */
-static int remove_leftover(const char *work_dir, struct ms_err *err)
+/* Returns the revision that --min-revision and --bump-revision ask the new cluster to exceed. */
+static uint64_t min_revision(const struct restore *restore)
 {
-    struct datadir_info info = {.lock_fd = -1};
-    int rc = datadir_inspect(work_dir, &info, err);
+    const uint64_t *number = restore->arguments->number;
+    const struct ms_offline_response *info = &restore->source.info;
+    /* Each recovered log entry can add a revision. */
+    const uint64_t last = info->revision + (info->last_index - info->index);
 
-    ms_file_close(info.lock_fd);
-    if (rc == MS_EBUSY) {
-        return ms_err_set(err, MS_EBUSY, 0, "another restore is running in %s", work_dir);
-    }
-    return directories_remove(work_dir, err);
+    return MAX(number[OPTION_MIN_REVISION],
+               number[OPTION_BUMP_REVISION] > 0 ? last + number[OPTION_BUMP_REVISION] : 0);
 }
 
-/* Removes the parent directories that this restore created, if they are empty. */
-static void remove_parents(const struct restore *restore)
+static int write_data(struct restore *restore, struct ms_err *err)
 {
-    char path[MS_CONFIG_PATH_BYTES];
+    struct ms_offline_request *request = &restore->request;
+    int rc = restore_target_prepare(&restore->target, err);
 
-    memcpy(path, restore->parent, sizeof(path));
-    while (strlen(path) > restore->present_bytes && rmdir(path) == 0) {
-        *strrchr(path, '/') = '\0';
+    request->work = MS_OFFLINE_RESTORE;
+    request->config = restore->config;
+    (void)snprintf(request->file, sizeof(request->file), "%s", restore->source.name);
+    (void)snprintf(request->token, sizeof(request->token), "%s", restore->token);
+    /* A directory is restored for one member only, so its cluster can always get a unique id. */
+    if (restore->source.is_dir && restore->token[0] == '\0') {
+        (void)snprintf(request->token, sizeof(request->token), "%016" PRIx64,
+                       restore->target.datadir.data_id);
     }
-}
-
-static int move_up(const struct restore *restore, const char *name, struct ms_err *err)
-{
-    char from[MS_CONFIG_PATH_BYTES + NAME_MAX + 1];
-    char to[MS_CONFIG_PATH_BYTES + NAME_MAX + 1];
-
-    (void)snprintf(from, sizeof(from), "%s/%s", restore->work_dir, name);
-    (void)snprintf(to, sizeof(to), "%s/%s", restore->parent, name);
-    return rename(from, to) == 0 ? datadir_sync(restore->parent, err)
-                                 : ms_err_set(err, MS_EIO, errno, "cannot rename %s", from);
-}
-
-/*
- * Moves the restored files from work_dir to its parent. The identity file is moved last, because a
- * node rejects the directory as unfinished until that file is present.
- */
-static int move_all_up(const struct restore *restore, struct ms_err *err)
-{
-    struct ms_dir dir = ms_dir_open(AT_FDCWD, restore->work_dir);
-    int rc = check_empty(restore->parent, err);
-
-    while (rc == MS_OK && ms_dir_next(&dir)) {
-        if (strcmp(dir.name, MS_IDENTITY_FILE_NAME) != 0) {
-            rc = move_up(restore, dir.name, err);
-        }
-    }
-    rc = ms_dir_close(&dir, rc, restore->work_dir, err);
+    request->digest = restore->source.info.digest;
+    request->commit_index = restore->source.info.commit_index;
+    request->commit_term = restore->source.info.commit_term;
+    request->min_revision = min_revision(restore);
+    request->keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
     if (rc == MS_OK) {
-        rc = move_up(restore, MS_IDENTITY_FILE_NAME, err);
+        rc = run_request(restore, request, restore->source.fd, &restore->event, err);
     }
-    return rc == MS_OK ? directories_remove(restore->work_dir, err) : rc;
+    return rc == MS_OK ? restore_target_commit(&restore->target, err) : rc;
 }
 
-static int rename_into_place(const struct restore *restore, struct ms_err *err)
-{
-    int rc = datadir_sync(restore->work_dir, err);
-
-    if (rc != MS_OK) {
-        return rc;
-    }
-    if (restore->is_inside) {
-        return move_all_up(restore, err);
-    }
-    if (rename(restore->work_dir, restore->config.node_dir) != 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot rename %s to %s", restore->work_dir,
-                          restore->config.node_dir);
-    }
-    return datadir_sync(restore->parent, err);
-}
-
-/* Builds the data directory and renames it into place. Cleans up on failure. */
 static int build_data_dir(struct restore *restore, struct ms_err *err)
 {
-    struct ms_config *config = &restore->request.config;
-    struct datadir datadir = {.dir_fd = -1, .lock_fd = -1, .log_lock_fd = -1};
-    char sibling[MS_CONFIG_PATH_BYTES];
-    struct stat st;
-    int rc = remove_leftover(restore->work_dir, err);
+    int rc = restore_target_open(&restore->target, &restore->config, err);
 
-    /* An interrupted restore worked next to the node's directory if that did not exist yet. */
-    if (rc == MS_OK && restore->is_inside &&
-        datadir_restore_path(restore->config.node_dir, sibling) && lstat(sibling, &st) == 0) {
-        rc = remove_leftover(sibling, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    *config = restore->config;
-    memcpy(config->node_dir, restore->work_dir, sizeof(config->node_dir));
-    rc = datadir_open(config, &datadir, err);
     if (rc == MS_OK) {
-        rc = datadir_write_used(&datadir, config, err);
-    }
-    if (rc == MS_OK && config->finds_id) {
-        rc = members_file_write(config, err);
+        rc = offline_start(&restore->offline, err);
     }
     if (rc == MS_OK) {
-        restore->request.work = MS_OFFLINE_RESTORE;
-        rc = run_request(restore, &restore->request, restore->source.fd, &restore->event, err);
-    }
-    if (rc == MS_OK) {
-        etcd_data_files_block(&restore->config, false, datadir.dir_fd);
-        rc = file_owner_set(restore->work_dir, restore->present_bytes, &restore->owner, err);
-    }
-    if (rc == MS_OK) {
-        rc = rename_into_place(restore, err);
-    }
-    if (rc != MS_OK) {
-        /*
-         * Stop the offline helper process before cleaning up, because the helper may still be
-         * writing files.
-         */
+        rc = open_source(restore, err);
+        rc = rc == MS_OK ? write_data(restore, err) : rc;
         offline_stop(&restore->offline);
-        restore->offline.pid = 0;
-        (void)directories_remove(restore->work_dir, NULL);
-        remove_parents(restore);
     }
-    datadir_close(&datadir);
+    restore_target_close(&restore->target, rc);
     return rc;
 }
+
+/* ---- the result ------------------------------------------------------------------------------ */
 
 /* Prints a note on the log entries that the node will apply when it starts. */
 static int print_recovered_entries(const struct restore *restore)
@@ -441,13 +259,15 @@ static void warn_about_reused_revisions(const struct restore *restore)
 static int report(const struct restore *restore, struct ms_err *err)
 {
     const struct ms_offline_response *event = &restore->event;
+    const char *write_out = restore->arguments->text[OPTION_WRITE_OUT];
     char cluster[32];
     json_t *info;
     int done;
 
     warn_about_reused_revisions(restore);
     (void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, event->cluster_id);
-    if (arguments_has(restore->arguments, OPTION_JSON)) {
+    if (arguments_has(restore->arguments, OPTION_JSON) ||
+        (write_out != NULL && strcmp(write_out, "json") == 0)) {
         info = json_pack(
             "{s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:s}", "id", (json_int_t)restore->config.id,
             "dir", ctl_json_name(restore->config.node_dir), "source",
@@ -479,12 +299,6 @@ static int run(struct restore *restore, struct ms_err *err)
     if (rc == MS_OK) {
         rc = check_build(&restore->config, err);
     }
-    if (rc == MS_OK) {
-        rc = name_directories(restore, err);
-    }
-    if (rc == MS_OK) {
-        rc = check_empty(restore->config.node_dir, err);
-    }
     if (rc == MS_OK && arguments_has(restore->arguments, OPTION_BACKUP_KEY_FILE)) {
         rc = backup_keys_load(restore->arguments->text[OPTION_BACKUP_KEY_FILE], false,
                               &restore->keys, err);
@@ -493,22 +307,6 @@ static int run(struct restore *restore, struct ms_err *err)
         rc = ctl_signals_open(&restore->signal_fd, err);
     }
     if (rc == MS_OK) {
-        rc = offline_start(&restore->offline, err);
-    }
-    if (rc != MS_OK) {
-        return rc;
-    }
-    rc = open_source(restore, err);
-    if (rc == MS_OK) {
-        (void)snprintf(restore->request.file, sizeof(restore->request.file), "%s",
-                       restore->source.name);
-        (void)snprintf(restore->request.token, sizeof(restore->request.token), "%s",
-                       restore->token);
-        restore->request.digest = restore->source.info.digest;
-        restore->request.commit_index = restore->source.info.commit_index;
-        restore->request.commit_term = restore->source.info.commit_term;
-        restore->request.min_revision = restore->arguments->number[OPTION_MIN_REVISION];
-        restore->request.keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
         rc = build_data_dir(restore, err);
     }
     return rc == MS_OK ? report(restore, err) : rc;
@@ -525,7 +323,8 @@ int ctl_restore(const struct arguments *arguments)
     struct ms_err err = {0};
     int rc;
 
-    if (!arguments_has(arguments, OPTION_DATA_DIR) && !arguments_has(arguments, OPTION_NODE_DIR)) {
+    if ((arguments->given & (OPTION(DATA_DIR) | OPTION(NODE_DIR))) == 0 &&
+        !restore_config_is_for_etcd(arguments)) {
         return arguments_usage_error(arguments, "--data-dir is required");
     }
     if (strlen(token) >= MS_OFFLINE_TOKEN_BYTES) {
@@ -535,6 +334,11 @@ int ctl_restore(const struct arguments *arguments)
         arguments_has(arguments, OPTION_MIN_REVISION)) {
         return arguments_usage_error(
             arguments, "--keep-revision and --min-revision contradict each other; give only one");
+    }
+    if ((arguments->number[OPTION_BUMP_REVISION] > 0) !=
+        arguments_has(arguments, OPTION_MARK_COMPACTED)) {
+        return arguments_usage_error(
+            arguments, "--mark-compacted and a --bump-revision above 0 require each other");
     }
     if (arguments_has(arguments, OPTION_ETCD_WAL_DIR) && arguments->operand_count > 1) {
         return arguments_usage_error(arguments, "--etcd-wal-dir allows only one source");
@@ -549,9 +353,6 @@ int ctl_restore(const struct arguments *arguments)
     restore->source.fd = -1;
     restore->signal_fd = -1;
     rc = run(restore, &err);
-    if (restore->offline.pid != 0) {
-        offline_stop(&restore->offline);
-    }
     ms_file_close(restore->source.fd);
     ms_file_close(restore->signal_fd);
     explicit_bzero(&restore->keys, sizeof(restore->keys));

@@ -1,5 +1,6 @@
 #include "supervisor/ctl/admin/restore_config.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/config/initial_cluster.h"
@@ -16,25 +17,31 @@ static const struct {
                     {OPTION_NAME, "--name"},
                     {OPTION_INITIAL_CLUSTER, "--initial-cluster"},
                     {OPTION_INITIAL_PEER_URLS, "--advertise-peer-urls"},
+                    {OPTION_WAL_DIR, "--wal-dir"},
                     {OPTION_STORAGE, "--storage"},
                     {OPTION_RAFT_LOG, "--raft-log"}};
 
 #define NODE_OPTION_COUNT (sizeof(node_options) / sizeof(node_options[0]))
 
-/*
- * Returns true if the node's files go directly into the target directory, rather than into a
- * subdirectory named after the member id.
- */
-static bool has_flat_layout(const struct arguments *arguments)
+bool restore_config_is_for_etcd(const struct arguments *arguments)
 {
-    return (arguments->given & (OPTION(NODE_DIR) | OPTION(NAME) | OPTION(INITIAL_CLUSTER) |
-                                OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN))) != 0;
+    const option_set names_members =
+        OPTION(NAME) | OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS) | OPTION(INITIAL_TOKEN);
+    const option_set of_etcdutl = OPTION(BUMP_REVISION) | OPTION(MARK_COMPACTED) |
+                                  OPTION(SKIP_HASH_CHECK) | OPTION(MEMORY_MAP_SIZE) |
+                                  OPTION(WRITE_OUT);
+
+    return (arguments->given & names_members) != 0 ||
+           ((arguments->given & of_etcdutl) != 0 &&
+            (arguments->given & (OPTION(ID) | OPTION(CLUSTER))) == 0);
 }
 
 static int load_config(const struct arguments *arguments, struct ms_config *config,
                        struct ms_err *err)
 {
-    const bool is_flat = has_flat_layout(arguments);
+    /* True if the target is not a subdirectory that is named after the member id. */
+    const bool is_flat =
+        arguments_has(arguments, OPTION_NODE_DIR) || restore_config_is_for_etcd(arguments);
     const uint64_t with_urls =
         OPTION(ID) | OPTION(CLUSTER) | OPTION(INITIAL_CLUSTER) | OPTION(INITIAL_PEER_URLS);
     /*
@@ -43,11 +50,18 @@ static int load_config(const struct arguments *arguments, struct ms_config *conf
      */
     const char *argv[2 * NODE_OPTION_COUNT + 5] = {"metastorectl", "--cluster-key-file", "/"};
     char *const none[] = {NULL};
+    char default_dir[MS_CONFIG_PATH_BYTES];
     enum ms_config_action action;
     int argc = 3;
 
     if (is_flat && (arguments->given & with_urls) == 0) {
         argv[argc++] = "--advertise-peer-urls=" MS_ETCD_PEER_URL;
+    }
+    if ((arguments->given & (OPTION(DATA_DIR) | OPTION(NODE_DIR))) == 0) {
+        (void)snprintf(default_dir, sizeof(default_dir), "--node-dir=%s.etcd",
+                       arguments_has(arguments, OPTION_NAME) ? arguments->text[OPTION_NAME]
+                                                             : "default");
+        argv[argc++] = default_dir;
     }
     for (size_t i = 0; i < NODE_OPTION_COUNT; i++) {
         const enum option_id id = node_options[i].id;

@@ -12,6 +12,9 @@
 #include "common/err.h"
 #include "supervisor/ctl/cli/arguments.h"
 
+/* Returns true if the arguments are those of etcdutl, whose defaults then apply. */
+bool restore_config_is_for_etcd(const struct arguments *arguments);
+
 /*
  * Parses the options as a node would, but ignores the environment. Leaves the cluster id of the
  * resulting membership unset. Returns MS_EUSAGE if the options are invalid.

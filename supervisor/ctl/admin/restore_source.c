@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/file.h"
+#include "common/node_files.h"
 #include "supervisor/backup/cipher.h"
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/cli/signals.h"
@@ -23,7 +24,7 @@ static int open_scratch(const char *dir, int *out, struct ms_err *err)
 {
     char path[PATH_MAX];
 
-    (void)snprintf(path, sizeof(path), "%s/.restore-XXXXXX", dir);
+    (void)snprintf(path, sizeof(path), "%s/" MS_NODE_SCRATCH_PREFIX "XXXXXX", dir);
     *out = mkostemp(path, O_CLOEXEC);
     if (*out < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a file in %s", dir);
@@ -75,6 +76,7 @@ static int convert_etcd(const struct restore_source_env *env, struct ms_offline_
     const int rc = open_scratch(env->scratch_dir, &source->fd, err);
 
     request->work = MS_OFFLINE_READ_ETCD;
+    request->skips_hash_check = env->skips_hash_check;
     (void)snprintf(request->scratch_dir, sizeof(request->scratch_dir), "%s", env->scratch_dir);
     if (env->etcd_wal_dir != NULL) {
         (void)snprintf(request->etcd_wal_dir, sizeof(request->etcd_wal_dir), "%s",
@@ -163,7 +165,8 @@ static int open_backup(const struct restore_source_env *env, struct ms_offline_r
     if (source->fd < 0) {
         return errno == EISNAM || errno == EISDIR
                    ? ms_err_set(err, MS_EINVAL, 0, "%s is not a regular file", name)
-                   : ms_err_set(err, MS_EIO, errno, "cannot open %s", name);
+                   : ms_err_set(err, errno == ENOENT || errno == EACCES ? MS_EINVAL : MS_EIO, errno,
+                                "cannot open %s", name);
     }
     return env->keys->count > 0 || backup_is_encrypted(source->fd) ? decrypt(env, source, err)
                                                                    : MS_OK;

@@ -37,6 +37,7 @@ struct restore_source_env {
     void *ctx;
     const char *scratch_dir;  /* Directory with enough free space for a temporary backup. */
     const char *etcd_wal_dir; /* The WAL directory of an etcd member, or NULL for member/wal. */
+    bool skips_hash_check;    /* True to ignore the SHA-256 at the end of a snapshot of etcd. */
     /* Decryption keys. If given, unencrypted backups are rejected. */
     const struct ms_cluster_keys *keys;
     int signal_fd; /* Decryption is abandoned when this descriptor becomes readable. */

@@ -106,6 +106,15 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     if (wants_value && value == NULL) {
         value = argv[++*at];
     }
+    /* Scripts for etcdutl write its switches in Go's syntax. */
+    if ((OPTION_BIT(id) & (OPTION(MARK_COMPACTED) | OPTION(SKIP_HASH_CHECK))) != 0 &&
+        value != NULL) {
+        if (strcmp(value, "false") == 0) {
+            arguments->given &= ~OPTION_BIT(id);
+            return MS_OK;
+        }
+        value = strcmp(value, "true") == 0 ? NULL : value;
+    }
     if (wants_value != (value != NULL)) {
         return ms_err_set(err, MS_EUSAGE, 0, "%s %s value", options_row(id)->flag,
                           wants_value ? "requires a" : "does not take a");
