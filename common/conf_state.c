@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "common/decimal.h"
 #include "common/le.h"
 
 #define HEADER_BYTES 24
@@ -37,6 +38,9 @@ enum member_offset {
 #define FLAG_HAS_NAME      64u
 #define FLAG_HAS_PLACEMENT 128u
 
+/* The first byte of a name field that holds an added_index. A valid name cannot contain it. */
+#define ADDED_INDEX_MARK '\1'
+
 static size_t url_bytes(const struct ms_conf_member *member)
 {
     return strnlen(member->peer_url, sizeof(member->peer_url) - 1);
@@ -47,10 +51,31 @@ static size_t client_urls_bytes(const struct ms_conf_member *member)
     return strnlen(member->client_urls, sizeof(member->client_urls) - 1);
 }
 
-/* Returns the encoded size of the member's name, including its length byte. */
+/*
+ * Writes the member's name field, including its length byte, to dst. Returns its size, which is 0
+ * if the member needs no such field.
+ */
+static size_t put_name_field(const struct ms_conf_member *member, uint8_t *dst)
+{
+    size_t len_bytes = strnlen(member->name, sizeof(member->name) - 1);
+
+    if (len_bytes > 0) {
+        memcpy(dst + 1, member->name, len_bytes);
+    } else if (member->added_index != 0) {
+        dst[1] = ADDED_INDEX_MARK;
+        len_bytes = 1 + ms_decimal_format(member->added_index, (char *)dst + 2);
+    } else {
+        return 0;
+    }
+    dst[0] = (uint8_t)len_bytes;
+    return 1 + len_bytes;
+}
+
 static size_t name_field_bytes(const struct ms_conf_member *member)
 {
-    return member->name[0] != '\0' ? 1 + strnlen(member->name, sizeof(member->name) - 1) : 0;
+    uint8_t field[MS_MEMBER_NAME_BYTES];
+
+    return put_name_field(member, field);
 }
 
 size_t ms_conf_state_encoded_bytes(const struct ms_conf_state *conf)
@@ -93,11 +118,7 @@ void ms_conf_state_encode(const struct ms_conf_state *conf, uint8_t *dst)
         memcpy(dst, member->peer_url, len_url);
         memcpy(dst + len_url, member->client_urls, len_client_urls);
         dst += len_url + len_client_urls;
-        if (len_name_field > 0) {
-            dst[0] = (uint8_t)(len_name_field - 1);
-            memcpy(dst + 1, member->name, len_name_field - 1);
-            dst += len_name_field;
-        }
+        dst += put_name_field(member, dst);
         dst += ms_placement_encode(&member->placement, dst);
     }
 }
@@ -112,8 +133,13 @@ static size_t decode_name(const uint8_t *data, size_t len_bytes, size_t at,
         memchr(data + at + 1, 0, len_name) != NULL) {
         return 0;
     }
-    memcpy(out->name, data + at + 1, len_name);
-    out->name[len_name] = '\0';
+    if (data[at + 1] != ADDED_INDEX_MARK) {
+        memcpy(out->name, data + at + 1, len_name);
+        out->name[len_name] = '\0';
+    } else if (len_name < 2 || data[at + 2] == '0' ||
+               !ms_decimal_parse((const char *)data + at + 2, len_name - 1, &out->added_index)) {
+        return 0;
+    }
     return at + 1 + len_name;
 }
 

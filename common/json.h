@@ -18,6 +18,12 @@
 #define MS_JSON_ESCAPED_BYTES(len_bytes) (6 * (len_bytes))
 
 /* Selects which characters are escaped. The output of every style decodes to the same string. */
+/*
+ * The highest integer that JavaScript and jq read without rounding. A member id above it is written
+ * as a decimal string.
+ */
+#define MS_JSON_EXACT_MAX ((UINT64_C(1) << 53) - 1)
+
 enum ms_json_style {
     MS_JSON_MINIMAL,  /* escapes quotes, backslashes and C0 control characters, as JSON requires */
     MS_JSON_WITH_DEL, /* like MS_JSON_MINIMAL, but also escapes DEL */

@@ -219,7 +219,11 @@ static void put_field(struct line *line, const struct ms_log_field *field)
     switch (field->type) {
     case MS_LOG_FIELD_U64:
         (void)snprintf(number, sizeof(number), "%" PRIu64, field->value.u64);
-        put_text(line, number);
+        if (field->value.u64 > MS_JSON_EXACT_MAX) {
+            put_string(line, number);
+        } else {
+            put_text(line, number);
+        }
         break;
     case MS_LOG_FIELD_I64:
         (void)snprintf(number, sizeof(number), "%" PRId64, field->value.i64);

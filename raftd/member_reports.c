@@ -2,8 +2,10 @@
 
 #include <string.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "common/clock.h"
+#include "common/le.h"
 #include "raftd/member/report_codec.h"
 
 /*
@@ -19,6 +21,7 @@
 #define REPORTS_PER_SILENCE 8u
 
 _Static_assert(REPORT_CODEC_BYTES_MAX <= PEERS_CONTROL_BYTES_MAX, "a report is a control message");
+_Static_assert(MS_STATUS_MEMBERS_MAX <= 64, "a set of voters is one 64-bit number");
 
 void member_reports_init(struct member_reports *reports, const struct ms_config *config,
                          const struct peers_network *network)
@@ -52,16 +55,28 @@ void member_reports_set_members(struct member_reports *reports, const struct ms_
                                 struct ms_instant now)
 {
     struct observed_member members[MS_STATUS_MEMBERS_MAX] = {0};
+    uint8_t voter_ids[MS_STATUS_MEMBERS_MAX][sizeof(node_id)] = {0};
+    size_t voters = 0;
     size_t count = 0;
 
+    reports->own_voter_bit = 0;
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct observed_member added = {.id = conf->members[i].id, .since = now};
         const struct observed_member *known = find(reports, added.id);
+        uint64_t voter_bit = 0;
 
-        if (added.id != reports->self) {
-            members[count++] = known != NULL ? *known : added;
+        if ((conf->members[i].flags & (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING)) != 0) {
+            voter_bit = UINT64_C(1) << voters;
+            ms_le_put_u64(voter_ids[voters++], added.id);
+        }
+        if (added.id == reports->self) {
+            reports->own_voter_bit = voter_bit;
+        } else {
+            members[count] = known != NULL ? *known : added;
+            members[count++].voter_bit = voter_bit;
         }
     }
+    reports->voters_hash = XXH3_64bits(voter_ids, voters * sizeof(voter_ids[0])) | 1;
     memcpy(reports->members, members, count * sizeof(members[0]));
     reports->count = count;
     reports->has_changed = true;
@@ -105,6 +120,37 @@ static void resume(struct member_reports *reports, struct ms_instant now)
     }
 }
 
+/* Updates keeps_up, and sets the next target once the member has reached the current one. */
+static void check_replication(const struct member_reports *reports, struct replication *replication,
+                              struct ms_instant now)
+{
+    const bool is_in_time = is_recent(reports, replication->target_at, now);
+
+    if (replication->match == 0 || replication->match < replication->target) {
+        replication->keeps_up = replication->keeps_up && is_in_time;
+        return;
+    }
+    replication->keeps_up = is_in_time || replication->match >= reports->own.commit;
+    replication->target = reports->own.commit;
+    replication->target_at = now;
+}
+
+void member_reports_acknowledged(struct member_reports *reports, node_id peer, raft_index index,
+                                 struct ms_instant now)
+{
+    struct observed_member *member = find(reports, peer);
+
+    if (member == NULL) {
+        return;
+    }
+    member->replication.match = MAX(member->replication.match, index);
+    if (!member->replication.keeps_up) {
+        /* Do not wait for the next tick, so that a healthy cluster shows as such at once. */
+        check_replication(reports, &member->replication, now);
+        reports->has_changed |= member->replication.keeps_up;
+    }
+}
+
 void member_reports_tick(struct member_reports *reports, struct ms_instant now)
 {
     const struct peers_network *network = reports->network;
@@ -122,7 +168,45 @@ void member_reports_tick(struct member_reports *reports, struct ms_instant now)
             member->incoming_at = activity.is_incoming_active ? now : member->incoming_at;
             member->outgoing_at = activity.is_outgoing_active ? now : member->outgoing_at;
         }
+        check_replication(reports, &member->replication, now);
     }
+}
+
+/* Returns the voters that this node is not cut off from. */
+static uint64_t reached_voters(const struct member_reports *reports, struct ms_instant now)
+{
+    uint64_t set = reports->own_voter_bit;
+
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct observed_member *member = &reports->members[i];
+
+        set |= member_reports_is_cut_off(reports, member->id, now) ? 0 : member->voter_bit;
+    }
+    return set;
+}
+
+/* Returns the voters that this node, which is the leader, confirms. */
+static uint64_t confirmed_voters(const struct member_reports *reports, struct ms_instant now)
+{
+    uint64_t set = 0;
+
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct observed_member *member = &reports->members[i];
+        const struct ms_member_report *report = member_reports_of(reports, member->id, now);
+
+        if (report != NULL && report->problems == 0 && member->replication.keeps_up) {
+            set |= member->voter_bit;
+        }
+    }
+    /* Of two followers that are cut off from each other, only one can outlast the leader. */
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct observed_member *member = &reports->members[i];
+
+        if ((set & member->voter_bit) != 0 && member->report.voters_hash == reports->voters_hash) {
+            set &= member->report.voter_set;
+        }
+    }
+    return set | (reports->own.problems == 0 ? reports->own_voter_bit : 0);
 }
 
 /* Returns this node's report with the current round-trip times. */
@@ -146,14 +230,26 @@ static struct ms_member_report own_report(const struct member_reports *reports)
 void member_reports_set_own(struct member_reports *reports, const struct ms_member_report *own,
                             struct ms_instant now)
 {
-    const bool has_changed = own->problems != reports->own.problems ||
-                             own->is_leader != reports->own.is_leader ||
-                             own->is_unelectable != reports->own.is_unelectable;
+    const uint64_t sent_hash = reports->own.voters_hash;
+    const uint64_t sent_set = reports->own.voter_set;
+    bool has_changed = own->problems != reports->own.problems ||
+                       own->is_leader != reports->own.is_leader ||
+                       own->is_unelectable != reports->own.is_unelectable;
     struct ms_member_report sent;
     uint8_t bytes[REPORT_CODEC_BYTES_MAX];
     size_t len_bytes;
 
+    for (size_t i = 0; reports->own.is_leader && !own->is_leader && i < reports->count; i++) {
+        reports->members[i].replication = (struct replication){0};
+    }
     reports->own = *own;
+    reports->own.voters_hash = reports->voters_hash;
+    reports->own.voter_set = sent_set;
+    if (has_changed || reports->has_changed) {
+        reports->own.voter_set =
+            own->is_leader ? confirmed_voters(reports, now) : reached_voters(reports, now);
+        has_changed |= reports->own.voter_set != sent_set || reports->voters_hash != sent_hash;
+    }
     if (!has_changed && now.ns < reports->send_at.ns) {
         return;
     }
@@ -208,12 +304,14 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
         return MS_OK;
     }
     /*
-     * Publish at once only a first report, or a change in the peer's problems or role. Other
-     * changes are published on the next tick.
+     * Publish at once only a first report, or a change in the peer's problems, role or voters.
+     * Other changes are published on the next tick.
      */
     reports->has_changed |= !has_report(reports, member, now) ||
                             report.problems != member->report.problems ||
-                            report.is_leader != member->report.is_leader;
+                            report.is_leader != member->report.is_leader ||
+                            report.voters_hash != member->report.voters_hash ||
+                            report.voter_set != member->report.voter_set;
     member->report = report;
     member->report_at = now;
     member->incoming_at = now;
@@ -230,6 +328,7 @@ void member_reports_connected(struct member_reports *reports, node_id peer, stru
         member->outgoing_at = now;
         member->is_down = false;
         reports->send_at = now;
+        reports->has_changed = true;
     }
 }
 
@@ -338,6 +437,42 @@ static struct ms_member_health health_of(const struct member_reports *reports,
     return health;
 }
 
+/*
+ * Stores the voters that the leader confirms in *out. Returns false if no leader has reported, or
+ * if it has other voters than this node. If several members claim to lead, all must agree.
+ */
+static bool get_confirmation(const struct member_reports *reports, struct ms_instant now,
+                             uint64_t *out)
+{
+    bool has_leader = reports->own.is_leader != 0;
+
+    *out = has_leader ? reports->own.voter_set : UINT64_MAX;
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct ms_member_report *report =
+            member_reports_of(reports, reports->members[i].id, now);
+
+        if (report == NULL || !report->is_leader) {
+            continue;
+        }
+        has_leader = true;
+        if (report->voters_hash == reports->voters_hash) {
+            *out &= report->voter_set;
+        } else if (report->voters_hash != 0) { /* Release 0.2.0 names no voters. */
+            return false;
+        }
+    }
+    return has_leader;
+}
+
+/* Marks a reachable member that nothing vouches for, unless its own report gives a reason. */
+static void apply_confirmation(struct ms_member_health *health, bool is_doubted)
+{
+    if (health->reachability == MS_REACHABLE &&
+        (health->has_report == 0 || (is_doubted && health->report.problems == 0))) {
+        health->reachability = MS_REACHABLE_UNCONFIRMED;
+    }
+}
+
 void member_reports_publish(struct member_reports *reports, struct ms_raft_status *status,
                             struct ms_instant now)
 {
@@ -346,6 +481,9 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
                                          .has_report = 1,
                                          .lag = lag_of(&reports->own, known_commit(reports, now)),
                                          .report = own_report(reports)};
+    uint64_t confirmed = 0;
+    const bool has_confirmation = get_confirmation(reports, now, &confirmed);
+    const uint64_t doubted = has_confirmation ? ~confirmed : 0;
 
     for (uint32_t i = 0; i < status->member_count; i++) {
         struct ms_status_member *member = &status->members[i];
@@ -353,10 +491,13 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
 
         if (observed != NULL) {
             member->health = health_of(reports, observed, now);
+            apply_confirmation(&member->health, (doubted & observed->voter_bit) != 0);
         } else if (member->id == reports->self) {
             member->health = own;
+            apply_confirmation(&member->health, (doubted & reports->own_voter_bit) != 0);
         }
     }
+    status->lacks_confirmation = has_confirmation ? 0 : 1;
     status->health_expires_ns = ms_clock_add_ms(reports->ticked_at, suspension_ms(reports)).ns;
     reports->has_changed = false;
 }

@@ -7,8 +7,12 @@
  * never forwarded. A report that is not renewed expires.
  *
  * Reachability comes from the activity on the connections to a member, and not from its reports.
- * Reachability is therefore known even for a member that runs an older release and sends no
- * reports.
+ *
+ * A member's own view can be too good, because a voter that it reaches may be of no use to the
+ * leader. The leader's report therefore names the voters that it confirms, and every member counts
+ * only those as healthy. A confirmed voter is reachable from the leader, reports no problem, stores
+ * the leader's entries, and reaches the other confirmed voters. Any quorum of confirmed voters can
+ * thus elect a leader and commit entries.
  */
 #ifndef METASTORE_RAFTD_MEMBER_REPORTS_H
 #define METASTORE_RAFTD_MEMBER_REPORTS_H
@@ -16,6 +20,14 @@
 #include "common/config/config.h"
 #include "common/ipc/status_page.h"
 #include "raftd/peer/peers.h"
+
+/* How a member keeps up with this node's log. All zero unless this node is the leader. */
+struct replication {
+    raft_index match;  /* The last entry that the member has acknowledged. */
+    raft_index target; /* The commit index at the time target_at. */
+    struct ms_instant target_at;
+    bool keeps_up; /* True if the member has been reaching each target within silence_ms. */
+};
 
 /* What this node has observed of another member. A time of 0 means never. */
 struct observed_member {
@@ -27,6 +39,8 @@ struct observed_member {
     bool is_down; /* True if the outgoing connection has failed and is not back yet. */
     uint64_t lag;
     struct ms_member_report report;
+    uint64_t voter_bit; /* The member's bit in a set of voters, or 0 for a learner. */
+    struct replication replication;
 };
 
 struct member_reports {
@@ -43,6 +57,8 @@ struct member_reports {
     struct ms_instant send_at;
     bool has_changed; /* True if member_reports_publish() has something new to write. */
     struct ms_member_report own;
+    uint64_t own_voter_bit;
+    uint64_t voters_hash;
     size_t count;
     struct observed_member members[MS_STATUS_MEMBERS_MAX];
 };
@@ -65,6 +81,10 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
 /* Handles a PEERS_CONTROL_HEALTH_REPORT message. Returns MS_EPROTO if it is malformed. */
 int member_reports_handle(struct member_reports *reports, node_id from, const uint8_t *data,
                           size_t len_bytes, struct ms_instant now);
+
+/* Records that a peer has stored the log of this node, which is the leader, up to `index`. */
+void member_reports_acknowledged(struct member_reports *reports, node_id peer, raft_index index,
+                                 struct ms_instant now);
 
 /* Records that the outgoing connection to a peer is established, and makes a report due. */
 void member_reports_connected(struct member_reports *reports, node_id peer, struct ms_instant now);

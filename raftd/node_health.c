@@ -1,17 +1,33 @@
 /*
  * Produces this node's own health report, and publishes the health of all members
- * (raftd/member_reports.h).
+ * (raftd/member_reports.h). Also tells the supervisor when the node is ready.
  */
+#include <sys/param.h>
+
+#include "common/clock.h"
 #include "raftd/node_private.h"
+
+/*
+ * Maximum time for which the replay of the membership delays readiness. A node whose storaged
+ * cannot apply entries, for example because the disk is full, must still start.
+ */
+#define REPLAY_WAIT_MS 10000u
 
 static uint64_t storaged_gauge(const struct raftd_node *node, enum ms_metric metric)
 {
     return ms_metrics_peek(ms_metrics_page_of(node->options.metrics), MS_ROLE_STORAGED, 0, metric);
 }
 
-static uint32_t problem_if(bool condition, enum ms_problem problem)
+static bool is_hung(const struct raftd_node *node, enum ms_metric gauge)
 {
-    return condition ? (uint32_t)problem : 0;
+    const struct ms_metrics_page *page = ms_metrics_page_of(node->options.metrics);
+
+    return ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, gauge) != 0;
+}
+
+static uint32_t problem_if(bool condition, uint32_t problems)
+{
+    return condition ? problems : 0;
 }
 
 static void sample_gauges(struct raftd_node *node)
@@ -21,6 +37,9 @@ static void sample_gauges(struct raftd_node *node)
     node->sampled_size_bytes = storaged_gauge(node, MS_METRIC_DB_BYTES);
     node->sampled_problems =
         problem_if(storaged_gauge(node, MS_METRIC_STORE_FULL) != 0, MS_PROBLEM_OUT_OF_SPACE) |
+        problem_if(is_hung(node, MS_METRIC_HUNG_STORAGED),
+                   MS_PROBLEM_HUNG | MS_PROBLEM_STORAGE_DOWN) |
+        problem_if(is_hung(node, MS_METRIC_HUNG_APID), MS_PROBLEM_HUNG) |
         problem_if(outage == MS_OUTAGE_CORRUPT, MS_PROBLEM_QUARANTINED) |
         problem_if(outage == MS_OUTAGE_LAGGING, MS_PROBLEM_LAGGING);
 }
@@ -83,4 +102,29 @@ void raftd_node_report_health(struct raftd_node *node, const struct status_write
         member_reports_publish(&node->reports, status_writer_edit_members(&node->status_writer),
                                node->now);
     }
+}
+
+/*
+ * Returns true while the membership lacks changes that were already committed when the core
+ * started. After a bootstrap, that is the whole membership.
+ */
+static bool is_replaying_membership(const struct raftd_node *node)
+{
+    const raft_index done = MAX(node->membership.index, node->apply.applied);
+
+    return ms_clock_elapsed_ms(node->started, node->now) < REPLAY_WAIT_MS &&
+           entry_store_has_conf_change(&node->store, done, node->initial_hard.commit);
+}
+
+void raftd_node_report_ready(struct raftd_node *node)
+{
+    const struct raft_basic_status *basic = &node->basic;
+
+    if (node->ready_reported ||
+        (node->options.first_start && basic->sole_voter && !basic->term_committed) ||
+        is_replaying_membership(node)) {
+        return;
+    }
+    node->ready_reported = true;
+    node->options.on_ready(node->options.ctx);
 }

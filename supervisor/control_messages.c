@@ -227,7 +227,7 @@ static void on_message(struct supervisor *s, struct worker *worker,
         break;
     case MS_CONTROL_PONG:
         memcpy(&pong, message->payload, sizeof(pong));
-        liveness_on_pong(&worker->liveness, pong.seq);
+        health_on_pong(s, worker, pong.seq);
         break;
     case MS_CONTROL_DRAINED:
         stop_drained(s, worker);

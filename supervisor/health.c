@@ -1,6 +1,7 @@
 /*
  * Worker health checks: pings the workers and replaces those that stop responding.
  */
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -8,6 +9,51 @@
 #include "common/log.h"
 #include "supervisor/supervisor_private.h"
 #include "supervisor/worker/process.h"
+
+/* A health check runs this many times per liveness deadline, and at least every INTERVAL_MS_MAX. */
+#define CHECKS_PER_DEADLINE 4u
+#define INTERVAL_MS_MAX     500u
+
+/* A worker counts as hung after both of these times, even if it is not killed yet. */
+#define HUNG_ELECTION_TIMEOUTS 3u
+#define HUNG_MS_MIN            2000u
+
+uint64_t health_interval_ms(const struct supervisor *s)
+{
+    return MIN(s->config.liveness_deadline_ms / CHECKS_PER_DEADLINE, INTERVAL_MS_MAX);
+}
+
+/* Sets the gauge from which raftd and apid learn that a worker of this role hangs. */
+static void publish_hung(const struct supervisor *s, const struct worker_role *role)
+{
+    const uint64_t limit_ms =
+        MAX(HUNG_ELECTION_TIMEOUTS * s->config.election_timeout_ms, HUNG_MS_MIN);
+    bool is_hung = false;
+
+    for (size_t i = 0; i < s->workers.count; i++) {
+        const struct worker *worker = &s->workers.workers[i];
+
+        is_hung |= worker->role == role && worker->hung_ms > limit_ms;
+    }
+    ms_metrics_set(s->metrics, role->hung_metric, is_hung);
+}
+
+/*
+ * Records that a check has found the worker hanging. Intervals are counted instead of reading the
+ * clock, so that a pause of the whole machine does not count.
+ */
+static void add_hung_interval(const struct supervisor *s, struct worker *worker)
+{
+    worker->hung_ms += health_interval_ms(s);
+    publish_hung(s, worker->role);
+}
+
+void health_on_pong(const struct supervisor *s, struct worker *worker, uint64_t seq)
+{
+    liveness_on_pong(&worker->liveness, seq);
+    worker->hung_ms = 0;
+    publish_hung(s, worker->role);
+}
 
 static bool is_pinged(const struct worker *worker)
 {
@@ -31,6 +77,7 @@ static void check_frozen(struct supervisor *s, struct worker *worker, struct ms_
     if (worker->frozen_since.ns == 0) {
         worker->frozen_since = now;
     }
+    add_hung_interval(s, worker);
     frozen_ms = ms_clock_elapsed_ms(worker->frozen_since, now);
     if (frozen_ms >= s->config.liveness_deadline_ms) {
         ms_log(MS_LOG_ERROR,
@@ -152,6 +199,9 @@ void health_check(struct supervisor *s)
         }
         extend_if_busy(worker, now);
         unresponsive_ms = liveness_unresponsive_ms(&worker->liveness, now);
+        if (unresponsive_ms > 0) {
+            add_hung_interval(s, worker);
+        }
         if (unresponsive_ms >= deadline_ms) {
             ms_log(MS_LOG_ERROR, "worker is not responding; killing it",
                    MS_F_STR("worker", worker->name), MS_F_I64("pid", worker->pid),

@@ -79,6 +79,7 @@ void members_on_response(struct store *store, const struct ms_member_response *r
     struct store_member_change *change = find_sent(store, response->request);
 
     if (change != NULL) { /* `change` is NULL if the membership change was canceled or timed out */
+        change->id = response->id;
         call_finish(&change->call, &(struct store_result){.status = STORE_OK,
                                                           .code = response->code,
                                                           .body = text,

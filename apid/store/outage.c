@@ -85,5 +85,8 @@ enum ms_outage outage_detect(struct outage_detector *detector, const struct stor
     if (detector->is_lagging) {
         return MS_OUTAGE_LAGGING;
     }
+    if (health->has_hung_worker) {
+        return MS_OUTAGE_HUNG;
+    }
     return is_leaderless(health, limit_ms, now) ? MS_OUTAGE_NO_LEADER : MS_OUTAGE_NONE;
 }

@@ -145,6 +145,13 @@ static uint64_t silent_ms(const struct worker_link *sibling, struct ms_instant n
     return sibling->has_received ? 0 : ms_clock_elapsed_ms(sibling->silent_since, now);
 }
 
+static bool is_hung(const struct store *store, enum ms_metric gauge)
+{
+    const struct ms_metrics_page *page = ms_metrics_page_of(store->options.metrics);
+
+    return ms_metrics_peek(page, MS_ROLE_SUPERVISOR, 0, gauge) != 0;
+}
+
 void store_get_health(struct store *store, struct ms_instant now, struct store_health *out)
 {
     const struct store_options *options = &store->options;
@@ -156,6 +163,8 @@ void store_get_health(struct store *store, struct ms_instant now, struct store_h
         .raftd_down_ms = down_ms(&store->raftd, now),
         .storaged_down_ms = down_ms(&store->storaged, now),
         .storaged_silent_ms = silent_ms(&store->storaged, now),
+        .has_hung_worker =
+            is_hung(store, MS_METRIC_HUNG_RAFTD) || is_hung(store, MS_METRIC_HUNG_STORAGED),
     };
     out->has_raft = ms_status_page_read(options->status_page, false, &out->raft) == MS_OK;
     expires_at->ns = MAX(expires_at->ns, out->raft.health_expires_ns);

@@ -466,6 +466,7 @@ struct store_health {
      * while raftd hangs, and across restarts that fail
      */
     uint64_t raftd_overdue_ms;
+    bool has_hung_worker; /* the supervisor reports that raftd or storaged hangs */
 };
 
 /* Fills in *out with the current health. Does not block. */

@@ -99,6 +99,7 @@ static bool has_leader(const struct ms_raft_status *raft)
 /* Intermediate results of a health assessment. The counts include only voters. */
 struct tally {
     bool has_leader;
+    bool can_promise; /* the cluster commits writes, and the leader has confirmed the voters */
     uint32_t quorum;
     uint32_t unknown;
     uint32_t unreachable;
@@ -154,7 +155,8 @@ static void assess_zones(const struct ms_raft_status *raft, const struct tally *
     for (size_t i = 0; i < out->zone_count; i++) {
         struct ms_zone_health *zone = &out->zones[i];
 
-        zone->survives_loss = out->voters_healthy - zone->voters_healthy >= tally->quorum;
+        zone->survives_loss =
+            tally->can_promise && out->voters_healthy - zone->voters_healthy >= tally->quorum;
         out->zones_with_voters += zone->voters > 0;
         out->zones_critical += zone->voters > 0 && !zone->survives_loss;
     }
@@ -171,7 +173,8 @@ static void count_members(const struct ms_raft_status *raft, struct tally *tally
         if (!is_voter(&raft->members[i])) {
             continue;
         }
-        if (member->reachability == MS_REACHABLE) {
+        if (member->reachability == MS_REACHABLE ||
+            member->reachability == MS_REACHABLE_UNCONFIRMED) {
             out->voters_healthy += is_healthy(member, tally);
             tally->cannot_store += (problems & CANNOT_STORE) != 0;
         } else if (is_unreachable(member)) {
@@ -238,6 +241,10 @@ static void explain_member(const struct ms_status_member *member, const struct t
     } else if (health->reachability == MS_REACHABLE_ONE_WAY) {
         add_reason(out, MS_CLUSTER_DEGRADED,
                    "member %" PRIu64 " is reachable in only one direction", member->id);
+    } else if (health->reachability == MS_REACHABLE_UNCONFIRMED) {
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %" PRIu64 " %s", member->id,
+                   health->has_report != 0 ? "is not confirmed by the leader"
+                                           : "sends no health reports");
     } else if (health->reachability != MS_REACHABLE) {
         add_reason(out, MS_CLUSTER_UNKNOWN, "member %" PRIu64 " has not responded yet", member->id);
     } else if (problems != 0) {
@@ -262,6 +269,8 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     struct tally tally = {.has_leader = has_leader(raft), .quorum = out->voters / 2 + 1};
 
     count_members(raft, &tally, out);
+    tally.can_promise =
+        is_listed(raft) && !explain_quorum(raft, &tally, out) && raft->lacks_confirmation == 0;
     assess_zones(raft, &tally, out);
     if (!is_listed(raft)) {
         /*
@@ -272,7 +281,7 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
                    raft->removed != 0 ? "was removed from" : "has not finished joining");
         return;
     }
-    if (!explain_quorum(raft, &tally, out) && out->voters_healthy > tally.quorum) {
+    if (tally.can_promise && out->voters_healthy > tally.quorum) {
         out->failure_tolerance = out->voters_healthy - tally.quorum;
     }
     if (node->has_corrupt_alarm) {
@@ -283,6 +292,9 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
         explain_member(&raft->members[i], &tally, node->now, out);
+    }
+    if (raft->lacks_confirmation != 0 && out->reason_count == 0) {
+        add_reason(out, MS_CLUSTER_UNKNOWN, "the leader has not confirmed the voters yet");
     }
 }
 
@@ -297,10 +309,9 @@ __attribute__((format(printf, 2, 3))) static void extend_summary(struct ms_clust
     va_end(args);
 }
 
-static void summarize(const struct ms_raft_status *raft, struct ms_cluster_health *health)
+static void summarize(struct ms_cluster_health *health)
 {
     const uint32_t tolerance = health->failure_tolerance;
-    uint32_t silent = 0;
 
     extend_summary(health, "%s: ", ms_cluster_state_name(health->state));
     for (size_t i = 0; i < health->reason_count && i < SUMMARY_REASONS_MAX; i++) {
@@ -318,15 +329,6 @@ static void summarize(const struct ms_raft_status *raft, struct ms_cluster_healt
     } else {
         extend_summary(health, "can tolerate %u voter failure%s", tolerance,
                        tolerance > 1 ? "s" : "");
-    }
-    for (uint32_t i = 0; i < raft->member_count; i++) {
-        const struct ms_member_health *member = &raft->members[i].health;
-
-        silent += member->reachability == MS_REACHABLE && member->has_report == 0;
-    }
-    if (silent > 0) {
-        extend_summary(health, "; %u %s no health reports", silent,
-                       silent > 1 ? "members send" : "member sends");
     }
 }
 
@@ -346,5 +348,5 @@ void ms_cluster_health_assess(const struct ms_node_status *node, struct ms_clust
     } else {
         add_reason(out, MS_CLUSTER_UNKNOWN, "raftd on this node is restarting or not responding");
     }
-    summarize(raft, out);
+    summarize(out);
 }

@@ -73,9 +73,9 @@ struct ms_cluster_health {
     /* False if raftd is not updating the status page. The page's health data is then invalid. */
     bool is_current;
     uint32_t voters;
-    uint32_t voters_healthy;      /* voters that are reachable and report no problem */
+    uint32_t voters_healthy;      /* voters that are reachable, confirmed and report no problem */
     uint32_t members_unreachable; /* including learners */
-    uint32_t failure_tolerance;   /* healthy voters in excess of a quorum */
+    uint32_t failure_tolerance;   /* healthy voters in excess of a quorum; 0 without a leader */
     uint32_t zones_with_voters;
     /*
      * number of zones whose loss would leave the cluster without a quorum; counts only zones that

@@ -38,6 +38,8 @@ static const char *reachability_name(uint32_t reachability)
         return "unreachable";
     case MS_REACHABLE_ONE_WAY:
         return "one_way";
+    case MS_REACHABLE_UNCONFIRMED:
+        return "unconfirmed";
     case MS_REACHABILITY_UNKNOWN:
         break;
     }

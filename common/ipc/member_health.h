@@ -19,6 +19,7 @@
  */
 #define MS_PROBLEM_LIST(X)                                                           \
     X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged") \
+    X(HUNG, 12, "hung", "has a worker that is not responding")                       \
     X(OUT_OF_SPACE, 1, "out_of_space", "is out of space")                            \
     X(STALLED, 2, "stalled", "has a stalled disk")                                   \
     X(STORAGE_DOWN, 3, "storage_down", "is waiting for storaged to start")           \
@@ -40,6 +41,8 @@ enum ms_reachability {
     MS_REACHABLE,
     MS_UNREACHABLE,
     MS_REACHABLE_ONE_WAY, /* messages pass in only one direction */
+    /* the member is reachable, but it sends no reports, or the leader cannot rely on it */
+    MS_REACHABLE_UNCONFIRMED,
 };
 
 #define MS_RELEASE_VERSION_BYTES 32 /* buffer size for a release version, including the NUL */
@@ -69,6 +72,13 @@ struct ms_member_report {
     uint32_t is_unelectable;
     uint32_t round_trip_count;
     struct ms_round_trip round_trips[MS_ROUND_TRIPS_MAX];
+    /* a hash of the voters' ids in the member's membership; 0 from release 0.2.0 */
+    uint64_t voters_hash;
+    /*
+     * One bit for each of those voters, in the order of their ids. The leader sets the bits of the
+     * voters that it confirms. Another member sets those of the voters that it is not cut off from.
+     */
+    uint64_t voter_set;
 };
 
 struct ms_member_health {

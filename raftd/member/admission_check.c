@@ -69,6 +69,37 @@ static enum peers_rejection check_while_joining(struct admission *admission,
     return PEERS_ADMITTED;
 }
 
+bool admission_learn_id(struct admission *admission, const struct peers_hello *peer_hello)
+{
+    const size_t dialed = admission_position(admission, peer_hello->dialed);
+    const size_t taken = admission_position(admission, peer_hello->from);
+
+    if (!admission_is_joining(admission) || admission->finds_id || peer_hello->cluster_id == 0 ||
+        dialed == admission->listed_count || dialed == taken || peer_hello->from == 0 ||
+        peer_hello->from == admission->self ||
+        (admission->adopted_cluster_id != 0 &&
+         peer_hello->cluster_id != admission->adopted_cluster_id)) {
+        return false;
+    }
+    /* Keep the ids unique. The URL that had this id gets its real one in the same way. */
+    if (taken < admission->listed_count) {
+        admission->listed[taken].id = peer_hello->dialed;
+    }
+    admission->listed[dialed].id = peer_hello->from;
+    return true;
+}
+
+/*
+ * Returns true if the peer's data directory holds log entries or a snapshot, but not the entry that
+ * added `member`. A new member starts with an empty directory, so this one belongs to a removed
+ * member with the same id. Bootstrap entries do not count, because a node writes them by itself.
+ */
+static bool predates(const struct peers_hello *peer_hello, const struct ms_conf_member *member)
+{
+    return peer_hello->conf_index != 0 && peer_hello->conf_index < member->added_index &&
+           !peer_hello->bootstrapping;
+}
+
 /* Checks that the id of the peer's data directory matches the id known for this member. */
 static enum peers_rejection check_data_id(struct admission *admission,
                                           const struct ms_conf_member *member,
@@ -90,6 +121,13 @@ static enum peers_rejection check_data_id(struct admission *admission,
         (void)snprintf(text, text_bytes,
                        "member %" PRIu64 " is registered with a different data directory",
                        member->id);
+        return PEERS_REJECTED_DATA;
+    }
+    if (known == 0 && predates(peer_hello, member)) {
+        (void)snprintf(text, text_bytes,
+                       "member %" PRIu64 " was added at entry %" PRIu64
+                       ", and this data directory is from before that",
+                       member->id, member->added_index);
         return PEERS_REJECTED_DATA;
     }
     if (known == 0) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "common/node_id.h"
 #include "raftd/conf/membership.h"
 
 /*
@@ -94,18 +95,15 @@ static bool remove_member(const struct step *step, const struct ms_conf_member *
 
 /*
  * Adds a learner. If `reserved` is not NULL, that learner already exists as a placeholder, and only
- * its URLs and data directory id are set. A new member's id is the log index of the entry that adds
- * it, so that no id is ever used twice.
+ * its URLs and data directory id are set.
  */
 static void add_learner(const struct step *step, const struct ms_conf_member *reserved,
                         const char *urls, uint64_t data_id)
 {
+    const struct member_service_callbacks *calls = &step->leader->options->calls;
     struct member_goal goal = {.operation = MS_MEMBER_ADD_LEARNER,
-                               .id = step->leader->status.basic.last_index + 1};
+                               .id = ms_node_id_generate(calls->cluster_version(calls->ctx))};
 
-    while (membership_find(step->conf, goal.id) != NULL) {
-        goal.id++; /* Skip an id that an operator has already given to a member. */
-    }
     if (reserved != NULL) {
         goal = (struct member_goal){.operation = MS_MEMBER_UPDATE_URL, .id = reserved->id};
     }

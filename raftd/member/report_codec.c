@@ -21,6 +21,8 @@ enum tag {
     TAG_PLACEMENT = 7,
     TAG_IS_UNELECTABLE = 8,
     TAG_ROUND_TRIP = 9,
+    TAG_VOTERS_HASH = 10,
+    TAG_VOTER_SET = 11,
 };
 
 static uint8_t *put_number(uint8_t *at, enum tag tag, uint64_t value)
@@ -53,6 +55,10 @@ size_t report_codec_encode(const struct ms_member_report *report,
     }
     if (report->is_unelectable != 0) {
         at = put_number(at, TAG_IS_UNELECTABLE, 1);
+    }
+    if (report->voters_hash != 0) {
+        at = put_number(at, TAG_VOTERS_HASH, report->voters_hash);
+        at = put_number(at, TAG_VOTER_SET, report->voter_set);
     }
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
         at[0] = TAG_ROUND_TRIP;
@@ -115,6 +121,12 @@ static bool get_field(uint8_t tag, const uint8_t *value, size_t len_bytes,
         return ms_placement_decode(value, len_bytes, &report->placement) != 0;
     case TAG_IS_UNELECTABLE:
         report->is_unelectable = number != 0;
+        return is_number;
+    case TAG_VOTERS_HASH:
+        report->voters_hash = number;
+        return is_number;
+    case TAG_VOTER_SET:
+        report->voter_set = number;
         return is_number;
     case TAG_ROUND_TRIP:
         if (len_bytes == ROUND_TRIP_BYTES && report->round_trip_count < MS_ROUND_TRIPS_MAX) {

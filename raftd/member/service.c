@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/node_id.h"
 #include "raftd/conf/membership.h"
 #include "raftd/member/auto_leader.h"
 #include "raftd/member/leader.h"
@@ -110,12 +111,14 @@ static struct request *find_request(struct member_service *service,
 
 /* ---- responses to local requests ---- */
 
-static void send_response(struct member_service *service, const struct member_requester *requester,
-                          uint64_t number, enum ms_member_code code, const char *text)
+static void send_response(struct member_service *service, const struct request *request,
+                          enum ms_member_code code, const char *text)
 {
-    const struct ms_member_response response = {.request = number, .code = (uint32_t)code};
+    const struct ms_member_response response = {
+        .request = request->number, .id = request->goal.id, .code = (uint32_t)code};
 
-    service->options.calls.respond(service->options.calls.ctx, requester, &response, text);
+    service->options.calls.respond(service->options.calls.ctx, &request->requester, &response,
+                                   text);
 }
 
 static void finish_request(struct member_service *service, struct request *request,
@@ -128,7 +131,7 @@ static void finish_request(struct member_service *service, struct request *reque
     (void)snprintf(copy, sizeof(copy), "%s", text);
     *request = (struct request){0};
     service->count--;
-    send_response(service, &done.requester, done.number, code, copy);
+    send_response(service, &done, code, copy);
 }
 
 /* Schedules a retry of a request that was rejected temporarily. */
@@ -217,6 +220,7 @@ void member_service_submit(struct member_service *service, const struct member_r
                            uint64_t client_id, const struct ms_member_request *request,
                            const char *url, size_t url_bytes, struct ms_instant now)
 {
+    const struct member_service_callbacks *calls = &service->options.calls;
     struct request pending = {
         .used = true,
         .requester = *requester,
@@ -230,13 +234,16 @@ void member_service_submit(struct member_service *service, const struct member_r
 
     if (url_bytes >= sizeof(pending.goal.peer_url) ||
         !member_context_is_text((const uint8_t *)url, url_bytes, false)) {
-        send_response(service, requester, request->request, MS_MEMBER_INVALID,
+        send_response(service, &pending, MS_MEMBER_INVALID,
                       "the peer URL is too long or contains invalid characters");
         return;
     }
     memcpy(pending.goal.peer_url, url, url_bytes);
+    if (ms_member_is_add(pending.goal.operation) && pending.goal.id == 0) {
+        pending.goal.id = ms_node_id_generate(calls->cluster_version(calls->ctx));
+    }
     if (member_rules_check(&pending.goal, service->options.security, text) != MS_MEMBER_OK) {
-        send_response(service, requester, request->request, MS_MEMBER_INVALID, text);
+        send_response(service, &pending, MS_MEMBER_INVALID, text);
         return;
     }
     pending.id = (struct member_request_id){.client_id = client_id, .seq = request->request};
@@ -258,8 +265,7 @@ void member_service_submit(struct member_service *service, const struct member_r
             return;
         }
     }
-    send_response(service, requester, request->request, MS_MEMBER_BUSY,
-                  "too many membership requests are pending");
+    send_response(service, &pending, MS_MEMBER_BUSY, "too many membership requests are pending");
 }
 
 static void send_to_leader(struct member_service *service, struct request *request,
@@ -565,6 +571,11 @@ void member_service_removed(struct member_service *service)
                            "this node was removed from the cluster");
         }
     }
+}
+
+void member_service_register_now(struct member_service *service)
+{
+    service->register_at = (struct ms_instant){0};
 }
 
 bool member_service_is_idle(const struct member_service *service)

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "common/decimal.h"
+#include "supervisor/admin/response.h"
 
 #define MS_PER_S      UINT64_C(1000)
 #define MS_PER_MINUTE (60 * MS_PER_S)
@@ -228,12 +229,13 @@ static const char *printable(struct v3_span text, char dst[static MS_EVENT_MESSA
     return dst;
 }
 
-static void print_row(const struct v3_node_event *event, FILE *out)
+static void print_row(const struct v3_node_event *event, int node_width, FILE *out)
 {
     char text[MS_EVENT_MESSAGE_BYTES];
     char when[TIME_BYTES];
 
-    (void)fprintf(out, "%s  %-4" PRIu64, format_time(event->time_ms, when), event->node);
+    (void)fprintf(out, "%s  %-*" PRIu64, format_time(event->time_ms, when), node_width,
+                  event->node);
     (void)fprintf(out, "  %-8s", printable(event->severity, text));
     (void)fprintf(out, "  %-15s", printable(event->kind, text));
     (void)fprintf(out, "  %s", printable(event->message, text));
@@ -276,17 +278,11 @@ static json_t *event_to_json(const struct v3_node_event *event)
                  json_object_set_new(object, texts[i].name,
                                      json_string(printable(texts[i].value, text))) != 0;
     }
-    /*
-     * jansson's integers are signed, so numbers above INT64_MAX, such as some member ids, are
-     * written as strings.
-     */
     for (size_t i = 0; !failed && i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const uint64_t value = numbers[i].value;
 
         failed = value != 0 &&
-                 json_object_set_new(object, numbers[i].name,
-                                     value <= INT64_MAX ? json_integer((json_int_t)value)
-                                                        : json_sprintf("%" PRIu64, value)) != 0;
+                 json_object_set_new(object, numbers[i].name, admin_response_number(value)) != 0;
     }
     if (failed) {
         json_decref(object);
@@ -314,12 +310,20 @@ static int print_json(const struct v3_events_response *events, json_t *unreachab
 int admin_events_render(const struct v3_events_response *events, json_t *unreachable, bool json,
                         FILE *out)
 {
+    int node_width = (int)strlen("NODE");
+
     if (json) {
         return print_json(events, unreachable, out);
     }
-    (void)fprintf(out, "%-24s  NODE  SEVERITY  %-15s  MESSAGE\n", "TIME", "KIND");
     for (size_t i = 0; i < events->events.count; i++) {
-        print_row(&events->events.items[i], out);
+        const int id_width = snprintf(NULL, 0, "%" PRIu64, events->events.items[i].node);
+
+        node_width = MAX(node_width, id_width);
+    }
+    (void)fprintf(out, "%-24s  %-*s  SEVERITY  %-15s  MESSAGE\n", "TIME", node_width, "NODE",
+                  "KIND");
+    for (size_t i = 0; i < events->events.count; i++) {
+        print_row(&events->events.items[i], node_width, out);
     }
     return MS_OK;
 }

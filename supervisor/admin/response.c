@@ -1,6 +1,9 @@
 #include "supervisor/admin/response.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+
+#include "common/json.h"
 
 static char *join(const char *start, const char *text, const char *notices)
 {
@@ -27,4 +30,10 @@ char *admin_response_text(const char *text, const char *notices)
 char *admin_response_error(const char *text, const char *notices)
 {
     return join("error: ", text, notices);
+}
+
+json_t *admin_response_number(uint64_t number)
+{
+    return number <= MS_JSON_EXACT_MAX ? json_integer((json_int_t)number)
+                                       : json_sprintf("%" PRIu64, number);
 }

@@ -4,6 +4,9 @@
 #ifndef METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 #define METASTORE_SUPERVISOR_ADMIN_RESPONSE_H
 
+#include <jansson.h>
+#include <stdint.h>
+
 /*
  * Returns "TEXT", or "TEXT; NOTICES" if notices is not empty. Unprintable bytes become '?', because
  * both strings may come from a worker. The caller frees the result. Returns NULL if out of memory.
@@ -12,5 +15,11 @@ char *admin_response_text(const char *text, const char *notices);
 
 /* Like admin_response_text(), but prefixes the response with "error: ". */
 char *admin_response_error(const char *text, const char *notices);
+
+/*
+ * Returns a new JSON value for a number that may be a member id: an integer up to
+ * MS_JSON_EXACT_MAX, and a decimal string above it. Returns NULL if out of memory.
+ */
+json_t *admin_response_number(uint64_t number);
 
 #endif

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/placement.h"
+#include "supervisor/admin/response.h"
 
 /* Width of a column of round-trip times. It holds "1234.5" and the gap before it. */
 #define TIME_WIDTH 8
@@ -128,7 +129,7 @@ json_t *status_zones_round_trips_json(const struct v3_member_report *report)
 
     for (size_t i = 0; i < report->round_trips.count; i++) {
         const struct v3_round_trip *trip = &report->round_trips.items[i];
-        json_t *item = json_pack("{s:I, s:I}", "to", (json_int_t)trip->to, "time_us",
+        json_t *item = json_pack("{s:o, s:I}", "to", admin_response_number(trip->to), "time_us",
                                  (json_int_t)trip->time_us);
 
         if (json_array_append_new(array, item) != 0) {

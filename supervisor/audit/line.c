@@ -38,6 +38,14 @@ static char *put_number(char *at, uint64_t number)
     return at + snprintf(at, sizeof("18446744073709551615"), "%" PRIu64, number);
 }
 
+/* Writes a member id, as a string if a JSON parser might round it. */
+static char *put_member(char *at, node_id id)
+{
+    const char *quote = id > MS_JSON_EXACT_MAX ? "\"" : "";
+
+    return stpcpy(put_number(stpcpy(at, quote), id), quote);
+}
+
 /* Returns the length of the longest prefix that is valid UTF-8. */
 static size_t valid_prefix_bytes(const uint8_t *text, size_t len_bytes)
 {
@@ -91,15 +99,21 @@ size_t audit_line_format(const struct audit_line_header *header,
     (void)gmtime_r(&wall_s, &utc);
     at += strftime(at, AUDIT_LINE_BYTES_MAX, "{\"time\":\"%Y-%m-%dT%H:%M:%S", &utc);
     at += snprintf(at, AUDIT_LINE_BYTES_MAX,
-                   ".%03uZ\",\"seq\":%" PRIu64 ",\"node\":%" PRIu64 ",\"source\":\"%s\"",
-                   (unsigned)(header->wall_ms % 1000), header->seq, header->node, header->source);
+                   ".%03uZ\",\"seq\":%" PRIu64 ",\"node\":", (unsigned)(header->wall_ms % 1000),
+                   header->seq);
+    at = put_member(at, header->node);
+    at += snprintf(at, AUDIT_LINE_BYTES_MAX, ",\"source\":\"%s\"", header->source);
     for (enum ms_audit_field field = 0; field < MS_AUDIT_FIELD_COUNT; field++) {
         if (!record->values[field].is_set) {
             continue;
         }
-        at = fields[field].limit_bytes > 0
-                 ? put_text(at, record, field)
-                 : put_number(put_name(at, field, ""), record->values[field].number);
+        if (fields[field].limit_bytes > 0) {
+            at = put_text(at, record, field);
+        } else if (field == MS_AUDIT_MEMBER) {
+            at = put_member(put_name(at, field, ""), record->values[field].number);
+        } else {
+            at = put_number(put_name(at, field, ""), record->values[field].number);
+        }
         if ((size_t)(at - line) + strlen("}\n") > AUDIT_LINE_BYTES_MAX) {
             return 0;
         }

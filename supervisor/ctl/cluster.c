@@ -55,7 +55,7 @@ static int get_status(void *ctx, struct v3_arena *arena, struct admin_status *ou
 }
 
 /* Sends a membership request. On MS_OK, the caller frees *response, which can be NULL. */
-static int change_member(struct client *client, const struct admin_request *admin, char **response,
+static int change_member(struct client *client, struct admin_request *admin, char **response,
                          struct ms_err *err)
 {
     const struct v3_change_member_request request = {.operation =
@@ -74,7 +74,7 @@ static int change_member(struct client *client, const struct admin_request *admi
     }
     if (rc == MS_OK) {
         (void)message_quote(bytes_of_span(result->message), MS_EIO, &message);
-        *response = admin_member_response(admin, MS_MEMBER_OK, message.text);
+        *response = admin_member_response(admin, MS_MEMBER_OK, result->id, message.text);
     }
     return rc;
 }

@@ -70,17 +70,20 @@ scenario('a follower adds, promotes and removes a member after confirmation', as
     await inspect('cluster-add');
     await page.getByRole('dialog').getByLabel('Peer URL').fill(newcomer.peerUrl);
     await confirm('Add');
-    await newcomer.start((await page.getByText('--id 4 --join').textContent()).split(' '));
+    const options = (await page.getByText(/--id \d+ --join/).textContent()).split(' ');
+    const added = `node ${options[1]}`;
 
-    await press('Remove: node 4');
+    await newcomer.start(options);
+    await press(`Remove: ${added}`);
     await confirm('Cancel');
-    await press('Promote: node 4');
+    await press(`Promote: ${added}`);
     await see('The quorum will be 3 of 4 voters');
     await confirm('Promote');
-    await see('voter', row(page, 'node 4'));
-    await press('Remove: node 4');
+    await see('voter', row(page, added));
+    await inspect('cluster-long-id');
+    await press(`Remove: ${added}`);
     await confirm('Remove');
-    await row(page, 'node 4').waitFor({state: 'detached'});
+    await row(page, added).waitFor({state: 'detached'});
     assert.equal((await follower.status()).members.length, 3);
 }, {size: 3, requestsFail: true});
 

@@ -116,24 +116,24 @@ class Members(Case):
         self.header("a")
         self.join_fails("no member of the cluster has the peer URL", "b", *join)
         self.ctl("-S", "a", "member", "add", "90", self.peer["c"], "--learner")
-        self.assertEqual(self.add("b", "a", isLearner=True)["member"]["ID"], "91")
+        added = self.add("b", "a", isLearner=True)["member"]["ID"]
         self.assertIn("too many learner", self.add("d", "a", isLearner=True)["message"])
         self.wait_for_names("a", ["a", "", ""])
 
         node = self.start("b", *join)
-        self.assertEqual(self.json("-S", "b", "status")[0]["node"]["id"], 91)
+        self.assertEqual(str(self.json("-S", "b", "status")[0]["node"]["id"]), added)
         self.ctl("-S", "a", "member", "remove", "90")
         self.wait_for_names("a", "ab")
         self.kill(node)
         node = self.start("b", self.listing("b"), *options)
-        until(lambda: "members" in self.call("a", "cluster/member/promote", ID=91))
+        until(lambda: "members" in self.call("a", "cluster/member/promote", ID=added))
         for unknown in (0, 92, 2**64 - 1):
             for path in ("cluster/member/promote", "cluster/member/remove"):
                 self.assertEqual(self.call("a", path, ID=str(unknown))["error"], "etcdserver: member not found")
-        self.assertEqual(self.header("b")["member_id"], 91)
+        self.assertEqual(self.header("b")["member_id"], int(added))
         self.join_fails("has already been bootstrapped", "b", *join, "--node-dir=empty", f"--port={self.port['d']}",
                         f"--listen-peer-urls={self.peer['d']}")
-        self.ctl("-S", "a", "member", "remove", "91")
+        self.ctl("-S", "a", "member", "remove", added)
         self.assertEqual(node.status(), 0)
 
     def test_restore_with_the_options_of_etcdutl(self):
@@ -239,9 +239,9 @@ class Members(Case):
             self.peer = {name: url.replace("127.0.0.1", probe.getsockname()[0]) for name, url in self.peer.items()}
         self.fails("not a loopback address", "a", self.listing("a"), status=USAGE)
         self.start("a", self.listing("a"), "--peer-allow-plaintext", "--log-file=log")
-        self.add("b", "a")
+        added = self.add("b", "a")["member"]["ID"]
         self.start("b", self.listing("ab"), "--join", "--peer-allow-plaintext")
-        self.assertEqual(self.header("b")["member_id"], 2)
+        self.assertEqual(self.header("b")["member_id"], int(added))
         with open(f"{self.dir}/log", encoding="utf-8") as log:
             self.assertIn("the peer port listens beyond loopback without TLS", log.read())
 

@@ -96,6 +96,7 @@ function actions(member, {leader}) {
 function statusOf({reachability, problems, silentSeconds}) {
     if (!monitor.isCurrent || reachability === 'unknown') return badge('unknown');
     if (reachability === 'one_way') return badge('one direction only', 'bad');
+    if (reachability === 'unconfirmed') return badge('not confirmed by the leader', 'warn');
     if (reachability !== 'reachable') {
         return [badge(reachability, 'bad'),
             silentSeconds >= 0 && h('p.muted', `last heard ${duration(silentSeconds)} ago`)];

@@ -58,8 +58,8 @@ static void on_changed(struct rpc *rpc, const struct store_result *result)
         text[i] = (char)(result->body[i] >= ' ' && result->body[i] <= '~' ? result->body[i] : '?');
     }
     if (result->code == MS_MEMBER_OK) {
-        const struct v3_change_member_response response = {.header = rpc_header(rpc, 0),
-                                                           .message = v3_text(text)};
+        const struct v3_change_member_response response = {
+            .header = rpc_header(rpc, 0), .message = v3_text(text), .id = rpc->change.id};
 
         rpc_respond(rpc, &response);
     } else if (result->code == MS_MEMBER_NO_LEADER) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "apid/v3/services/services.h"
+#include "common/node_id.h"
 
 /* ---- listing members ---- */
 
@@ -105,6 +106,15 @@ void v3_cluster_list(struct rpc *rpc)
 
 /* ---- changes ----------------------------------------------------------------------------- */
 
+/* Returns true if an invalid request is invalid because of its URLs, and not because of its ID. */
+static bool has_bad_urls(const struct rpc *rpc)
+{
+    const struct store_member_change *change = &rpc->change;
+
+    return ms_member_is_add(change->operation) || (change->operation == MS_MEMBER_UPDATE_URL &&
+                                                   change->id != 0 && change->id <= MS_NODE_ID_MAX);
+}
+
 static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
 {
     const bool is_promote = rpc->reply.call->id == V3_CALL_MEMBER_PROMOTE;
@@ -113,12 +123,8 @@ static enum v3_error error_of(const struct rpc *rpc, uint32_t code)
     case MS_MEMBER_OK:
         return V3_ERROR_NONE;
     case MS_MEMBER_INVALID:
-        /*
-         * Report an ID of 0 or above INT64_MAX as an unknown member. etcd's clients can send such
-         * an ID, but no member has one.
-         */
-        return rpc->change.id == 0 || rpc->change.id > INT64_MAX ? V3_ERROR_NO_MEMBER
-                                                                 : V3_ERROR_BAD_MEMBER_URLS;
+        /* etcd's clients can send an ID that no member can have. Report it as an unknown member. */
+        return has_bad_urls(rpc) ? V3_ERROR_BAD_MEMBER_URLS : V3_ERROR_NO_MEMBER;
     case MS_MEMBER_NOT_FOUND:
         return V3_ERROR_NO_MEMBER;
     case MS_MEMBER_CONFLICT:
@@ -196,17 +202,13 @@ static bool join_urls(struct rpc *rpc, const struct v3_span *urls, size_t count,
     return true;
 }
 
-/*
- * Adds a member. Unlike in etcd, IDs are sequential: the new member gets the highest existing ID
- * plus one. If two members are added concurrently, the leader rejects the second addition.
- */
+/* Adds a member. raftd chooses its ID. */
 static void add_member(struct rpc *rpc, const struct store_result *result)
 {
     const struct v3_member_add_request *request = rpc->request;
     struct v3_member *members;
     struct v3_span url;
     size_t count;
-    node_id id = 0;
     size_t learners = 0;
 
     (void)result;
@@ -219,7 +221,6 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
         return;
     }
     for (size_t i = 0; i < count; i++) {
-        id = members[i].id > id ? members[i].id : id;
         learners += members[i].is_learner ? 1 : 0;
     }
     if (request->is_learner && learners >= rpc->v3->max_learners) {
@@ -230,8 +231,8 @@ static void add_member(struct rpc *rpc, const struct store_result *result)
         rpc_reject(rpc, V3_ERROR_TOO_MANY_LEARNERS);
         return;
     }
-    rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER,
-                      id + 1, url, on_added);
+    rpc_change_member(rpc, request->is_learner ? MS_MEMBER_ADD_LEARNER : MS_MEMBER_ADD_VOTER, 0,
+                      url, on_added);
 }
 
 void v3_cluster_add(struct rpc *rpc)

@@ -37,6 +37,22 @@ Test(conf_state, round_trip_keeps_every_member)
     cr_assert_eq(memcmp(&in, &out, sizeof(in)), 0);
 }
 
+Test(conf_state, added_index_takes_the_place_of_a_name)
+{
+    struct ms_conf_state in = {.member_count = 1,
+                               .members = {{.id = 7, .flags = MS_CONF_VOTER, .added_index = 120}}};
+    struct ms_conf_state out;
+    uint8_t data[MS_CONF_STATE_BYTES_MAX];
+    const size_t len_bytes = ms_conf_state_encoded_bytes(&in);
+
+    ms_conf_state_encode(&in, data);
+    cr_assert_arr_eq(data + len_bytes - 5, "\4\001120", 5);
+    cr_assert_eq(ms_conf_state_decode(data, len_bytes, &out), MS_OK);
+    cr_assert_eq(memcmp(&in, &out, sizeof(in)), 0);
+    data[len_bytes - 1] = 'x';
+    cr_assert_eq(ms_conf_state_decode(data, len_bytes, &out), MS_ECORRUPT);
+}
+
 Test(conf_state, round_trip_with_zero_and_maximum_members)
 {
     struct ms_conf_state in = {0};

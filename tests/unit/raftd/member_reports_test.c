@@ -71,10 +71,10 @@ Test(member_reports, new_raftd_knows_nothing_until_the_silence_is_long_enough)
     cr_assert_eq(peer()->heard_ns, 0);
 }
 
-Test(member_reports, older_release_is_reachable_without_a_report)
+Test(member_reports, member_without_a_report_is_unconfirmed)
 {
     run_for(TICK_MS, both);
-    cr_assert_eq(peer()->reachability, MS_REACHABLE);
+    cr_assert_eq(peer()->reachability, MS_REACHABLE_UNCONFIRMED);
     cr_assert_not(peer()->has_report);
 }
 
@@ -85,7 +85,7 @@ Test(member_reports, report_expires_while_the_member_stays_reachable)
     cr_assert(peer()->has_report);
     cr_assert_arr_eq(&peer()->report, &sample, sizeof(sample));
     run_for(SILENCE_MS, both);
-    cr_assert_eq(peer()->reachability, MS_REACHABLE);
+    cr_assert_eq(peer()->reachability, MS_REACHABLE_UNCONFIRMED);
     cr_assert_not(peer()->has_report);
 }
 
@@ -208,4 +208,68 @@ Test(report_codec, malformed_reports_are_rejected)
         cr_assert_eq(report_codec_decode(cases[i].bytes, cases[i].len_bytes, &report), MS_EPROTO,
                      "case %zu", i);
     }
+}
+
+/* ---- confirmation by the leader ---- */
+
+static void start_voters(void)
+{
+    static const struct ms_conf_state conf = {
+        .member_count = 2,
+        .members = {{.id = 1, .flags = MS_CONF_VOTER}, {.id = 2, .flags = MS_CONF_VOTER}}};
+
+    member_reports_set_members(&reports, &conf, now);
+    run_for(TICK_MS, both);
+}
+
+/* Runs the leader while member 2 keeps reporting that it is healthy, and returns its verdict. */
+static uint32_t lead_for(uint64_t duration_ms)
+{
+    own.is_leader = 1;
+    for (uint64_t ms = 0; ms < duration_ms; ms += TICK_MS) {
+        receive(&(struct ms_member_report){0});
+        run_for(TICK_MS, both);
+    }
+    return peer()->reachability;
+}
+
+Test(member_reports, leader_confirms_only_a_voter_that_stores_its_entries)
+{
+    start_voters();
+    own.commit = 10;
+    cr_assert_eq(lead_for(TICK_MS), MS_REACHABLE_UNCONFIRMED);
+    member_reports_acknowledged(&reports, 2, 10, now);
+    cr_assert_eq(lead_for(2 * SILENCE_MS), MS_REACHABLE);
+    own.commit = 11;
+    cr_assert_eq(lead_for(SILENCE_MS / 2), MS_REACHABLE);
+    cr_assert_eq(lead_for(SILENCE_MS), MS_REACHABLE_UNCONFIRMED);
+    member_reports_acknowledged(&reports, 2, 11, now);
+    cr_assert_eq(lead_for(TICK_MS), MS_REACHABLE);
+
+    own.is_leader = 0;
+    run_for(TICK_MS, both);
+    cr_assert_eq(lead_for(TICK_MS), MS_REACHABLE_UNCONFIRMED, "the last term proves nothing");
+}
+
+/* Receives a leader's report, and returns what this node then publishes about itself. */
+static uint32_t follow(uint64_t voters_hash, uint64_t voter_set)
+{
+    receive(&(struct ms_member_report){
+        .is_leader = 1, .voters_hash = voters_hash, .voter_set = voter_set});
+    (void)peer();
+    return status.members[0].health.reachability;
+}
+
+Test(member_reports, follower_counts_only_the_voters_that_the_leader_confirms)
+{
+    start_voters();
+    cr_assert(follow(reports.voters_hash, 3) == MS_REACHABLE && !status.lacks_confirmation);
+    cr_assert_eq(follow(reports.voters_hash, 2), MS_REACHABLE_UNCONFIRMED);
+    cr_assert(follow(0, 0) == MS_REACHABLE && !status.lacks_confirmation, "release 0.2.0");
+    (void)follow(~reports.voters_hash, 3);
+    cr_assert(status.lacks_confirmation, "the leader has other voters");
+    (void)follow(reports.voters_hash, 3);
+    run_for(SILENCE_MS, both);
+    (void)peer();
+    cr_assert(status.lacks_confirmation, "the report has expired");
 }

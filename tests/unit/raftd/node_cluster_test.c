@@ -19,6 +19,7 @@ Test(node_cluster, new_cluster_elects_leader_without_timeout)
         cr_assert_eq(status.sole_voter, 0);
         cr_assert_eq(status.member_count, 3);
         cr_assert_eq(cluster->worlds[id]->ready_calls, 1);
+        cr_assert_eq(cluster->worlds[id]->members_when_ready, 3);
     }
     cluster_assert_equal(cluster);
     cluster_destroy(cluster);

@@ -23,7 +23,7 @@ Test(node, first_start_writes_the_membership_before_it_does_anything_else)
 
     store_send_durable(store);
     world_run_ok(world);
-    cr_assert_eq(world->ready_calls, 1);
+    cr_assert_eq(world->ready_calls, 0, "ready before the sole voter can commit");
     cr_assert_eq(store_apply(&world->store, 10), 0, "applied before its configuration is recorded");
     cr_assert_eq(store_write(store, 10), 1);
     cr_assert_eq(store->recorded[1].index, 1);
@@ -52,6 +52,7 @@ Test(node, first_start_ends_as_leader_and_sole_voter)
     cr_assert_str_eq(status.members[0].peer_url, "http://127.0.0.1:9021");
     cr_assert_eq(world->store.applied, 2);
     cr_assert_eq(world->ready_calls, 1);
+    cr_assert_eq(world->members_when_ready, 1);
     cr_assert_eq(world_metric(world, MS_METRIC_RAFT_IS_LEADER), 1);
     world_destroy(world);
 }

@@ -408,9 +408,9 @@ Test(request, numeric_path_is_a_member_only_for_post_and_delete)
 {
     cr_assert_eq(simple("DELETE", "/123")->request.kind, API_MEMBER_REMOVE);
     cr_assert_eq(simple("DELETE", "/%31")->request.member, 1);
-    cr_assert_eq(simple("DELETE", "/9223372036854775807")->request.member, INT64_MAX);
+    cr_assert_eq(simple("DELETE", "/18446744073709551613")->request.member, UINT64_MAX - 2);
     expect_error("DELETE", "/0", API_ERROR_BAD_MEMBER_ID);
-    expect_error("DELETE", "/9223372036854775808", API_ERROR_BAD_MEMBER_ID);
+    expect_error("DELETE", "/18446744073709551614", API_ERROR_BAD_MEMBER_ID);
     expect_error("DELETE", "/99999999999999999999999", API_ERROR_BAD_MEMBER_ID);
     expect_error("POST", "/0", API_ERROR_BAD_MEMBER_ID);
     expect_error("POST", "/04", API_ERROR_BAD_MEMBER_ID);

@@ -250,7 +250,7 @@ Test(config, invalid_value_error_names_the_option)
         {"--port", "18446744073709551617"},
         {"--port", ""},
         {"--id", "0"},
-        {"--id", "9223372036854775808"},
+        {"--id", "18446744073709551614"},
         {"--api-workers", "17"},
         {"--leader-priority", "101"},
         {"--leader-priority", "-1"},

@@ -109,12 +109,33 @@ Test(cluster_health, missing_leader_is_a_fault_of_one_member_or_of_the_cluster)
     cr_assert_eq(health.reason_count, 1);
 }
 
-Test(cluster_health, member_without_reports_counts_but_is_mentioned)
+Test(cluster_health, unconfirmed_voter_does_not_count)
 {
     start(3, 0);
+    member(3)->reachability = MS_REACHABLE_UNCONFIRMED;
+    expect("degraded: member 3 is not confirmed by the leader; the cluster cannot", 2, 0, 0);
     member(3)->has_report = 0;
-    expect("healthy: the cluster can tolerate 1 voter failure; 1 member sends no health reports", 3,
-           0, 1);
+    expect("degraded: member 3 sends no health reports; the cluster cannot", 2, 0, 0);
+}
+
+Test(cluster_health, nothing_is_promised_without_a_confirmation_or_a_leader)
+{
+    static const char *const zones[] = {"a", "b", "c"};
+
+    start(3, 0);
+    for (size_t i = 0; i < 3; i++) {
+        node.raft.members[i].placement = ms_placement_of(zones[i], 1);
+    }
+    node.raft.lacks_confirmation = 1;
+    expect("unknown: the leader has not confirmed the voters yet", 3, 0, 0);
+    cr_assert_eq(health.zones_critical, 3);
+
+    node.raft.lacks_confirmation = 0;
+    for (node_id id = 1; id <= 3; id++) {
+        member(id)->report.problems = MS_PROBLEM_NO_LEADER;
+    }
+    expect("unavailable: no leader is known", 3, 0, 0);
+    cr_assert_eq(health.zones_critical, 3);
 }
 
 Test(cluster_health, alarm_makes_the_cluster_unavailable)

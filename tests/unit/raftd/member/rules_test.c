@@ -17,7 +17,7 @@ struct world {
     uint32_t ranks[MEMBERS_MAX + 1];
     bool is_new; /* True if the leader was elected recently. */
     bool allows_quorum_loss;
-    bool allows_several_urls;
+    uint32_t cluster_version;
     raft_index round_index;
     struct member_decision decision;
 };
@@ -69,7 +69,7 @@ static enum ms_member_code goal(struct world *world, enum ms_member_operation op
                                                .conf = &world->conf,
                                                .is_established = !world->is_new,
                                                .allows_quorum_loss = world->allows_quorum_loss,
-                                               .allows_several_urls = world->allows_several_urls,
+                                               .cluster_version = world->cluster_version,
                                                .round_index = world->round_index,
                                                .is_connected = is_connected,
                                                .transfer_rank = transfer_rank,
@@ -222,7 +222,7 @@ Test(member_rules, each_of_several_urls_is_checked)
 
     init(&world, 3);
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_BUSY);
-    world.allows_several_urls = true;
+    world.cluster_version = 2;
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://[::1]:2"), MS_MEMBER_OK);
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://127.0.0.1:9022"), MS_MEMBER_CONFLICT);
     cr_assert_eq(goal(&world, add, 4, "http://[::1]:1,http://db:1"), MS_MEMBER_INVALID);

@@ -229,7 +229,7 @@ Test(admin_execute, help_lists_the_commands)
                                         "log-level LEVEL",
                                         "reload",
                                         "member list",
-                                        "member add ID URL [--learner]",
+                                        "member add [ID] URL [--learner]",
                                         "member promote ID",
                                         "member update ID URL",
                                         "member remove ID",
@@ -266,6 +266,8 @@ Test(admin_member, arguments_are_parsed_into_requests)
         {"member add 4 http://127.0.0.1:1/", MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:1"},
         {"member add 4 http://h:1 --learner", MS_MEMBER_ADD_LEARNER, 4, "http://h:1"},
         {"member add --learner 4 http://h:1", MS_MEMBER_ADD_LEARNER, 4, "http://h:1"},
+        {"member add http://h:1 --learner", MS_MEMBER_ADD_LEARNER, 0, "http://h:1"},
+        {"member remove 8e9e05c52164694d", MS_MEMBER_REMOVE, UINT64_C(0x8e9e05c52164694d), ""},
         {"member promote 9223372036854775807", MS_MEMBER_PROMOTE, INT64_MAX, ""},
         {"member remove 1", MS_MEMBER_REMOVE, 1, ""},
         {"member update 2 http://[::1]:7", MS_MEMBER_UPDATE_URL, 2, "http://[::1]:7"},
@@ -287,14 +289,15 @@ Test(admin_member, arguments_are_parsed_into_requests)
 
 Test(admin_member, invalid_arguments_are_rejected)
 {
-    expect_error("member", "usage: member list | member add ID URL [--learner] | member promote");
+    expect_error("member", "usage: member list | member add [ID] URL [--learner] | member promote");
     expect_error("member join", "usage: member list");
     expect_error("member list 1", "usage: member list");
-    expect_error("member add 4", "usage: ");
+    expect_error("member add", "usage: ");
+    expect_error("member add 4", "missing peer URL");
     expect_error("member add 4 --learner", "missing peer URL");
     expect_error("member add http://h:1 4", "invalid member id \"http://h:1\"");
     expect_error("member add 0 http://h:1", "invalid member id \"0\"");
-    expect_error("member add 9223372036854775808 http://h:1", "invalid member id");
+    expect_error("member add 18446744073709551614 http://h:1", "invalid member id");
     expect_error("member add -1 http://h:1", "invalid member id");
     expect_error("member add 4 ftp://h:1", "invalid peer URL \"ftp://h:1\"");
     expect_error("member add 4 http://h:1 voter", "unexpected argument \"voter\"");
@@ -310,7 +313,7 @@ static const char *response_to(const char *line, enum ms_member_code code, const
     struct admin_request request;
 
     cr_assert_eq(execute(line, &request), MS_EAGAIN);
-    last = admin_member_response(&request, code, text);
+    last = admin_member_response(&request, code, UINT64_C(0xfedcba9876543210), text);
     expect_form();
     return last;
 }
@@ -322,6 +325,10 @@ Test(admin_member, results_are_formatted)
     cr_assert_str_eq(response_to(add, MS_MEMBER_OK, ""), "added\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_OK, "it is one already"), "it is one already\n\n");
     cr_assert_str_eq(response_to("--json member remove 4", MS_MEMBER_OK, "x"), "{\"ok\":true}\n\n");
+    cr_assert_str_eq(response_to("member add http://h:1", MS_MEMBER_OK, ""),
+                     "member 18364758544493064720 added\n\n");
+    cr_assert_str_eq(response_to("--json member add http://h:1", MS_MEMBER_OK, ""),
+                     "{\"ok\":true,\"id\":\"18364758544493064720\"}\n\n");
     cr_assert_str_eq(response_to("leader transfer", MS_MEMBER_OK, ""),
                      "leadership transferred\n\n");
     cr_assert_str_eq(response_to(add, MS_MEMBER_CONFLICT, "member 4 is http://h:2"),
